@@ -18,8 +18,8 @@ import pytest
 
 from harness import (BIN, BUSYBOX, DOCKER, FROM_OUTSIDE, TREE, Matching, all_nodes, background, containing, curl, eventually,
                      needs, node1, node2, node3, run)
+from sshd import SSHD, start_sshd
 
-SSHD = TREE / "out/sshd/usr"
 pytestmark = [pytest.mark.cluster(3), needs("ssh", SSHD / "sbin/sshd")]
 HOME = node1.folder / "laptop"
 LAPTOP = (*FROM_OUTSIDE, "env", "-i", "-C", HOME, f"HOME={HOME}", f"TMPDIR={HOME}/tmp",
@@ -51,13 +51,10 @@ def terminal(command):
     os.close(theirs)
 
 
-def start_sshd(node):
-    parts = {"SshdSessionPath": SSHD / "lib/openssh/sshd-session", "SshdAuthPath": SSHD / "lib/openssh/sshd-auth"}
-    (node.folder / "sshd_config").write_text("".join(f"{key} {path}\n" for key, path in parts.items() if path.exists()) + f"""
+def allow_logins(node):
+    start_sshd(node, f"{HOME}/passwd", f"""
         HostKey {HOME}/host_key
         AuthorizedKeysFile {HOME}/key.pub
-        StrictModes no
-        PermitRootLogin yes
         SetEnv PATH={BIN}:{TREE}/packaging SKEP_HOST={node.socket}
         Port 22
         Port 2201
@@ -67,8 +64,6 @@ def start_sshd(node):
         Match LocalPort 2202
             ForceCommand test -z "$SSH_AUTH_SOCK" && PATH=/none skep
         """)
-    node.run("unshare -m sh -ec", f"""mount --bind {HOME}/passwd /etc/passwd; mkdir -p /run/sshd
-        {SSHD}/sbin/sshd -f {node.folder}/sshd_config -E {node.folder}/sshd.log""")
 
 
 def count_logins():
@@ -107,7 +102,7 @@ def contexts():
     for node in all_nodes():
         node.configure("api", 'listen = "0.0.0.0:2376"')
         node.restart()
-        start_sshd(node)
+        allow_logins(node)
     node1.promote(node2, node3)
     addresses = [node.address for node in all_nodes()]
     laptop(f"""skep context create ssh ssh://{' ssh://'.join(addresses)}
