@@ -95,6 +95,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} hasn't renewed its certificate. Does it reach a manager?"
 
+      - alert: SkepBackupMissing
+        expr: max(skep_backup_failed + skep_backup_overdue) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last backup has failed, or the next is overdue. `skep status` says why."
+
+      - alert: SkepDataNotBackedUp
+        expr: max(skep_backup_uncovered_volumes) > 0
+        for: 60m
+        labels: {severity: warning}
+        annotations:
+          summary: "No backup covers {{ $value }} of the volumes. `skep backup volumes` lists them."
+
       - alert: SkepHttpsTrouble
         expr: max by (name) (skep_https_trouble) > 0
         for: 15m

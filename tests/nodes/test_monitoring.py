@@ -145,6 +145,16 @@ def test_services_break():
     node1.skep("service rm nowhere greedy shop")
 
 
+def test_backups_fail():
+    with fires(DataNotBackedUp="of the volumes", BackupMissing="backup"):
+        create("keeper", "--mount source=kept,target=/kept")
+        node1.skep("backup init --password-file -", node1.folder / "backups", input="secret")
+        (node1.folder / "backups/config").unlink()
+        node1.skep("backup run", fails="config")
+    node1.skep("backup off")
+    node1.skep("service rm keeper")
+
+
 def test_a_worker_cannot_renew_its_certificate():
     """The shortest life is an hour, so the test brings its own root, and signs an old certificate itself."""
     in_copy("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=test -days 999 "
@@ -194,6 +204,6 @@ def test_managers_die():
         node2.playground("crash")
 
 
-@after(test_services_break, test_a_worker_cannot_renew_its_certificate, test_a_machine_breaks, test_managers_die)
+@after(test_services_break, test_backups_fail, test_a_worker_cannot_renew_its_certificate, test_a_machine_breaks, test_managers_die)
 def test_every_alert_has_fired():
     assert fired == set(re.findall(r"alert: Skep(\w+)", (SHIPPED / "alerts.yml").read_text())), "the alerts that fired"

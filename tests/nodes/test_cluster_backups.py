@@ -1,0 +1,198 @@
+"""`skep backup` saves to a folder and over SFTP. What it has saved is read with restic alone.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+import contextlib
+import json
+import os
+import signal
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from harness import BUSYBOX, Matching, after, background, containing, eventually, needs, node1, node2, node3, run
+from sshd import SSHD, start_sshd
+from volume_files import described, ends, fill, new_volume, path_of, serve, start, users_become
+
+pytestmark = [pytest.mark.cluster(3), needs("restic")]
+REPOSITORY = node1.folder / "repository"
+PASSWORD = "correct horse"
+RESTIC = ("env", f"RESTIC_PASSWORD={PASSWORD}", "restic", "--no-cache", "-r", REPOSITORY)
+
+
+def init(*arguments, password=PASSWORD, **options):
+    return node1.skep("backup init --password-file -", *arguments, input=password + "\n", stderr=subprocess.STDOUT, **options)
+
+
+def snapshots(tag):
+    return json.loads(run(*RESTIC, "snapshots", "--no-lock", "--json", "--tag", tag))
+
+
+def saved():
+    """{volume: its snapshot} of the newest backup."""
+    backup = json.loads(run(*RESTIC, "dump", "--no-lock", "--tag", "skep-backup", "latest", "/backup.json"))
+    return {one["Name"]: one["Snapshot"] for one in backup["Volumes"]}
+
+
+def problems(node=node1):
+    return [one["What"] for one in node.get("/skep/v1/status")["Problems"] if one["Check"] == "backups"]
+
+
+def state(node=node1):
+    return node.get("/skep/v1/backups")
+
+
+def label(value):
+    node1.skep("service update -d db --label-add", f"skep.backup={value}")
+
+
+@contextlib.contextmanager
+def stalled_run():
+    """Yields the client of a backup whose restic is frozen while the volume `data` is streamed."""
+    client = start("backup run")
+    pattern = f"^restic .*{node1.get('/swarm')['ID']}.*=data.tar"
+    pid = int(eventually(lambda: run("pgrep", "-f", pattern), every_s=0.02).split()[0])
+    os.kill(pid, signal.SIGSTOP)
+    users_become("data", 2, ["paused"])
+    assert PASSWORD not in Path(f"/proc/{pid}/cmdline").read_text()
+    yield client
+    with contextlib.suppress(ProcessLookupError):
+        os.kill(pid, signal.SIGCONT)
+
+
+def test_bad_settings_create_no_repository():
+    node1.skep("backup run", fails="first run `skep backup init`")
+    init("relative/folder", fails="name a repository as")
+    init(REPOSITORY, password="", fails="isn't empty")
+    init(REPOSITORY, "--schedule", "0 3 30 2 *", fails="never")
+    init(REPOSITORY, "--schedule", "@daily Mars/Olympus", fails="Mars/Olympus")
+    init(REPOSITORY, "--keep", "daily=0", fails="a count above 0")
+    node2.skep("volume create --label skep.backup=yes wrong", fails="expected pause")
+    assert not REPOSITORY.exists()
+
+
+def test_restic_alone_reads_a_volume_back(tmp_path):
+    fill(new_volume("loose", 3, "--label skep.backup=pause"))
+    assert "Created" in init(REPOSITORY, "--keep", "last=1", "--schedule", "@yearly")
+    assert node1.skep("backup run") == Matching(r"^Backup \w{8} is complete")
+    run("sh", "-c", '"$@" | tar -x --numeric-owner --acls --xattrs --xattrs-include="*"', "-",
+        *RESTIC, "dump", "--path", "/loose.tar", "latest", "/loose.tar", cwd=tmp_path)
+    assert described(tmp_path) == described(path_of("loose", 3))
+    assert PASSWORD not in node1.log.read_text() + node1.skep("backup inspect") + node1.api.text("/swarm")
+    assert os.listdir(node1.folder / "data/backup") == []
+
+
+@pytest.mark.endurance
+@after(test_restic_alone_reads_a_volume_back)
+def test_a_label_chooses_the_volume_of_a_running_service():
+    (new_volume("data", 2) / "file").write_bytes(os.urandom(32 << 20))
+    serve("db", 2, "data")
+    assert problems() == ["no backup covers data"]
+    assert node1.skep("backup volumes") == Matching(f"data +{node2.name} +db +not saved")
+    first = node2.container("db")
+    label("exec:echo rows > /data/dump")
+    node1.skep("pull", BUSYBOX)
+    digest = node1.skep("image push --from manager", BUSYBOX).split(":")[-1]
+    node1.skep("backup run")
+    assert run("sh", "-c", '"$@" | tar -xO --wildcards "*dump"', "-", *RESTIC, "dump", saved()["data"], "/data.tar") == "rows"
+    assert f"/images/{digest}/{digest}" in run(*RESTIC, "ls", "latest")
+    assert (problems(), node2.container("db")) == ([], first)
+    label("stop")
+    node1.skep("backup run")
+    assert node2.container("db") != first
+    assert (len(snapshots("skep-backup")), len(snapshots("skep-volume"))) == (1, 2)
+
+
+@pytest.mark.endurance
+@after(test_a_label_chooses_the_volume_of_a_running_service)
+def test_a_failed_volume_keeps_its_last_good_copy_and_holds_up_no_other():
+    good = saved()
+    label("exec:echo no database; exit 3")
+    node1.skep("backup run", fails="no database\n.*its command exited with 3")
+    label("pause")
+    with stalled_run() as client:
+        node1.skep("backup run", fails="is running")
+        node2.playground("crash")
+    ends(client, 1, "is partial; it has no new copy of volume data")
+    now = saved()
+    assert now["data"] == good["data"] and now["loose"] != good["loose"]
+    node3.playground("crash")
+    node1.skep("backup run", fails=f"the volumes of {node3.name}")
+    assert saved() == now
+    assert node1.skep("backup ls --format {{.State}}").split() == ["complete"] + ["partial"] * 3
+    assert problems() == ["the last backup failed"]
+    for node in (node2, node3):
+        node.playground("start")
+    node1.wait_for_managers(1)
+    users_become("data", 2, ["running"])
+
+
+@pytest.mark.endurance
+@after(test_a_label_chooses_the_volume_of_a_running_service)
+def test_no_container_stays_paused_when_the_client_or_the_manager_dies():
+    label("pause")
+    for fault, failure in ((lambda client: client.kill(), "client has left"), (lambda _: node1.restart(), "manager stopped")):
+        with stalled_run() as client:
+            fault(client)
+            users_become("data", 2, ["running"])
+        client.communicate()
+        eventually(lambda: state()["Failure"], containing(failure))
+    node1.wait_for_managers(1)
+
+
+@pytest.mark.endurance
+@after(test_restic_alone_reads_a_volume_back)
+def test_a_shared_repository_keeps_foreign_snapshots_and_live_locks():
+    init(REPOSITORY, password="wrong", fails="the password doesn't open the repository")
+    assert "existing" in init(REPOSITORY)
+    run(*RESTIC, "backup", "--stdin", "--host=other", "--tag=skep-volume,foreign", "--time=2020-01-01 00:00:00", input="x")
+    with background("nsenter", "-a", "-t", node1.pid(), *RESTIC, "backup", "--stdin", stdin=subprocess.PIPE) as holder:
+        node1.skep("backup run", fails="is complete, but old ones weren't deleted: the repository is already locked")
+        os.kill(int(run("pgrep", "-P", holder.pid)), signal.SIGKILL)
+        holder.wait()
+    node1.skep("backup run")
+    assert (len(snapshots("skep-backup")), len(snapshots("foreign")), problems()) == (1, 1, [])
+    node1.skep("backup check --read-data")
+    run(*RESTIC, "forget", saved()["loose"])
+    node1.skep("backup check", fails="has lost the snapshot of volume loose")
+
+
+@pytest.mark.endurance
+@after(test_a_label_chooses_the_volume_of_a_running_service)
+def test_a_full_or_absent_repository_is_one_sentence():
+    label("pause")
+    small = node1.folder / "small"
+    node1.shell(f"mkdir {small} && mount -t tmpfs -o size=8m small {small}")
+    init(small)
+    node1.skep("backup run", fails="is full", timeout_s=300)
+    users_become("data", 2, ["running"])
+    node1.shell(f"umount {small}")
+    assert "\n" not in node1.skep("backup run", fails="no such file or directory|does not exist")
+    assert "\n" not in init("s3:http://127.0.0.1:9/bucket", fails="connection refused|no credentials", timeout_s=300)
+
+
+@pytest.mark.endurance
+@needs("ssh", SSHD / "sbin/sshd")
+@after(test_a_label_chooses_the_volume_of_a_running_service)
+def test_the_next_leader_keeps_the_schedule_over_sftp():
+    label("pause")
+    home = node3.folder
+    run("ssh-keygen", "-qt", "ed25519", "-N", "", "-f", home / "key")
+    (home / "known").write_text(f"{node3.address} {(home / 'key.pub').read_text()}")
+    (home / "passwd").write_text("root:*:0:0::/:/bin/sh\nsshd:*:99:99::/:/bin/false\n")
+    start_sshd(node3, home / "passwd", f"HostKey {home}/key\nAuthorizedKeysFile {home}/key.pub\nSubsystem sftp internal-sftp")
+    remote = (f"sftp:root@{node3.address}:{home}/repository", "--ssh-key", home / "key")
+    init(*remote, fails="Host key verification failed")
+    init(*remote, "--known-hosts", home / "known", "--keep", "last=5")
+    node1.promote(node2, node3)
+    with stalled_run() as client:
+        node1.playground("crash")
+    client.communicate()
+    eventually(lambda: state(node2)["Failure"], containing("manager stopped"))
+    users_become("data", 2, ["running"])
+    node2.skep("backup init --schedule", "* * * * *")
+    eventually(lambda: state(node2)["LastSuccess"], within_s=150)
+    assert node3.skep("backup ls") == Matching(r"complete +2 ")
+    node2.skep("backup off")
+    assert problems(node2) == ["no backup covers data"]
