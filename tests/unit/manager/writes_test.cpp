@@ -92,9 +92,7 @@ requests::TrustChange sample_trust() {
 }  // namespace
 
 TEST_CASE("every write round-trips through the wire format") {
-  model::ServiceSpec service;
-  service.name = "web";
-  service.mode = model::Replicated{7};
+  const model::ServiceSpec service{.name = "web", .mode = model::Replicated{7}};
   model::ClusterSpec cluster;
   cluster.task_history_limit = 3;
   const requests::TrustChange trust = sample_trust();
