@@ -253,6 +253,13 @@ Result<std::optional<VolumeLease>> lease_for_copy(const Daemon& daemon, VolumeLe
   return std::optional(std::move(lease));
 }
 
+Status check_restore(const Daemon& daemon, VolumeSite site, std::string query) {
+  SKEP_TRY_ASSIGN(const std::optional<VolumeLease> lease,
+                  lease_for_copy(daemon, {.purpose = "a restore"}, site, query));
+  SKEP_TRY(site.daemon.post(site.path("check?" + query)));
+  return lease ? lease->end() : Status();
+}
+
 Result<VolumeRead> read_volume(const VolumeSite& site, const std::string& action,
                                const std::function<Status(std::string_view)>& write,
                                const std::function<void(uint64_t)>& progress) {

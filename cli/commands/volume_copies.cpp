@@ -112,14 +112,6 @@ Result<int> back_up_volume(const Daemon& daemon, const CopyOptions& options,
   return 0;
 }
 
-// Checks that the restore would be accepted, before any container that uses the volume is stopped.
-Status check_restore(const Daemon& daemon, VolumeSite site, std::string query) {
-  SKEP_TRY_ASSIGN(const std::optional<VolumeLease> lease,
-                  lease_for_copy(daemon, {.purpose = "a restore"}, site, query));
-  SKEP_TRY(site.daemon.post(site.path("check?" + query)));
-  return lease ? lease->end() : Status();
-}
-
 Result<int> restore_volume(const Daemon& daemon, const CopyOptions& options,
                            const Strings& arguments) {
   const std::string& path = arguments[1];
