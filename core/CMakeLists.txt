@@ -29,6 +29,7 @@ skep_library(skep_planner
     requests/feature_level.cpp requests/file_requests.cpp requests/image_requests.cpp requests/network_requests.cpp
     requests/job_requests.cpp requests/node_claims.cpp requests/recovery.cpp requests/requests.cpp requests/rollout_requests.cpp
     requests/stack_plans.cpp requests/stack_requests.cpp requests/user_requests.cpp requests/volume_requests.cpp
+    planner/restore_plan.cpp
     planner/addresses.cpp planner/data_paths.cpp planner/deadlines.cpp planner/dependencies.cpp planner/evictions.cpp
     planner/feature_level.cpp planner/node_keys.cpp planner/placement.cpp planner/planner.cpp planner/restarts.cpp
     planner/groups.cpp planner/https_proxy.cpp planner/root_rotation.cpp planner/schedules.cpp planner/services.cpp planner/updates.cpp

@@ -14,9 +14,7 @@
 #include "core/rules/platforms.hpp"
 
 namespace skep::requests {
-namespace {
 
-// The images that a node needs for the service's tasks: the container's, and those that fill volumes.
 std::vector<std::string> images_of(const model::ServiceSpec& spec) {
   std::vector<std::string> images = {spec.task.container.image};
   for (const model::Mount& mount : spec.task.container.mounts) {
@@ -25,6 +23,8 @@ std::vector<std::string> images_of(const model::ServiceSpec& spec) {
   }
   return images;
 }
+
+namespace {
 
 // The stored images in use. Maps each image reference, as a spec has it, to one service using it.
 std::map<std::string, std::string> used_images(const store::View& view, ImageUse use) {
@@ -157,7 +157,7 @@ Status add_stored_image(store::Draft& draft, const model::StoredImage& image) {
       needed.insert(stored->digest);
   }
   std::erase_if(cluster.images, [&](const model::StoredImage& stored) {
-    return (stored.replaced && !needed.contains(stored.digest)) ||
+    return (stored.replaced && !image.replaced && !needed.contains(stored.digest)) ||
            (stored.name == image.name && stored.digest == image.digest);
   });
   if (cluster.images.size() >= kStoredImagesMax) {
@@ -168,7 +168,7 @@ Status add_stored_image(store::Draft& draft, const model::StoredImage& image) {
             kStoredImagesMax));
   }
   for (model::StoredImage& stored : cluster.images) {
-    if (stored.name == image.name) stored.replaced = true;
+    if (stored.name == image.name && !image.replaced) stored.replaced = true;
   }
   cluster.images.push_back(image);
   draft.put(std::move(cluster));

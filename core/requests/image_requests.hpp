@@ -23,6 +23,9 @@ namespace skep::requests {
 inline constexpr size_t kStoredImagesMax = 256;   // the entries are part of the cluster's row
 inline constexpr size_t kImagePlatformsMax = 12;  // of one image; the official images have up to 8
 
+// The images that a node needs for the service's tasks: the container's, and those that fill volumes.
+std::vector<std::string> images_of(const model::ServiceSpec& spec);
+
 // The image that `reference` names, or null. If `reference` has a digest, only the digest counts.
 const model::StoredImage* find_stored_image(const std::vector<model::StoredImage>& images,
                                             const std::string& reference);
@@ -43,7 +46,8 @@ std::string platform_warning(const store::View& view, const model::StoredImage& 
 // Adds an image, and marks any older build of the same name as replaced. Fails with `exhausted` if
 // the managers already store kStoredImagesMax images. If `image` adds platforms to an earlier build
 // (`image.extends`), the name must still refer to that build, or already to `image`. Otherwise it
-// was changed during the push, and the error is `conflict`.
+// was changed during the push, and the error is `conflict`. A restore may add a build that is
+// `replaced` already, which leaves all others alone.
 Status add_stored_image(store::Draft& draft, const model::StoredImage& image);
 
 // Selects which references to a stored image prevent the image's removal.

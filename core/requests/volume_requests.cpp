@@ -345,6 +345,10 @@ Status claim_volume(store::Draft& draft, model::VolumeClaim claim) {
   task.service_name = claim.service;
   task.slot = claim.slot;
   claim.id = model::claim_id(task, claim.volume);
+  if (claim.node) {
+    draft.put(std::move(claim));
+    return {};
+  }
   if (const store::Row<model::VolumeClaim> known = draft.get(claim.id)) {
     if (known->hostname == claim.hostname) return {};
     return fail(ErrorKind::conflict, "volume " + claim.volume + " is on " + known->hostname);

@@ -28,7 +28,7 @@ Status report_volume(store::Draft& draft, model::NodeId node, const model::Volum
 
 // For `skep import`: records which machine has a slot's local volume, before the slot has run.
 // Stores the claim's service, slot, volume and host name. That machine need not be a node yet.
-// Errors: invalid, conflict.
+// A restore also gives the node, and then replaces any earlier record. Errors: invalid, conflict.
 Status claim_volume(store::Draft& draft, model::VolumeClaim claim);
 
 }  // namespace skep::requests

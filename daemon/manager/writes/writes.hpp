@@ -118,7 +118,7 @@ struct EndVolumeLease {
 // For `skep import`: records which machine holds the local volume of a service's replica (slot),
 // before that replica has run there.
 struct ClaimVolume {
-  model::VolumeClaim claim;  // without id and node
+  model::VolumeClaim claim;  // see requests::claim_volume()
 };
 struct AdmitNode {
   model::NodeId node;
