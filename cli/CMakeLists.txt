@@ -75,7 +75,7 @@ skep_library(skep_cli_stack
   LINK skep_cli_commands skep_compose PRIVATE_LINK nlohmann_json::nlohmann_json LibArchive::LibArchive OpenSSL::Crypto)
 
 skep_library(skep_cli_backup
-  SOURCES backup/commands.cpp backup/job.cpp backup/repository.cpp backup/restic.cpp backup/save.cpp
+  SOURCES backup/commands.cpp backup/job.cpp backup/repository.cpp backup/restic.cpp backup/restore.cpp backup/save.cpp
   LINK skep_cli_commands PRIVATE_LINK nlohmann_json::nlohmann_json)
 
 skep_library(skep_cli_import

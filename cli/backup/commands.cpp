@@ -13,24 +13,6 @@
 namespace skep::cli {
 namespace {
 
-// Makes the request for `action`, with the repository that `arguments` names, if any.
-Result<Json> job_request(const char* action, const RepositoryFlags& flags,
-                         const Strings& arguments) {
-  Json request = {{"Action", action}};
-  if (!arguments.empty()) {
-    SKEP_TRY_ASSIGN(request["Repository"], flags.read(arguments[0]));
-  } else if (flags.password_file || flags.env_file || flags.ssh_key || flags.known_hosts ||
-             flags.ca) {
-    return fail(ErrorKind::invalid, "name the repository that these credentials are for");
-  }
-  return request;
-}
-
-// "2026-08-04T10:00:00.123Z" as "2026-08-04 10:00:00 UTC".
-std::string backup_time_text(const std::string& time) {
-  return model::replace_all(time.substr(0, 19), "T", " ") + " UTC";
-}
-
 void add_backup_init(const Command& group, const Daemon& daemon) {
   struct Options {
     RepositoryFlags repository;
@@ -121,10 +103,27 @@ Result<int> list_backup_volumes(const Daemon& daemon) {
 
 }  // namespace
 
+Result<Json> job_request(const char* action, const RepositoryFlags& flags,
+                         const Strings& arguments) {
+  Json request = {{"Action", action}};
+  if (!arguments.empty()) {
+    SKEP_TRY_ASSIGN(request["Repository"], flags.read(arguments[0]));
+  } else if (flags.password_file || flags.env_file || flags.ssh_key || flags.known_hosts ||
+             flags.ca) {
+    return fail(ErrorKind::invalid, "name the repository that these credentials are for");
+  }
+  return request;
+}
+
+std::string backup_time_text(const std::string& time) {
+  return model::replace_all(time.substr(0, 19), "T", " ") + " UTC";
+}
+
 void add_backup_commands(Command root, const Daemon& daemon) {
   const Command group = root.group("backup", "Back up the cluster and its volumes on a schedule");
   add_backup_init(group, daemon);
   add_backup_list(group, daemon);
+  add_backup_restore(group, daemon);
   group.command("volumes", "List the volumes, and how each is backed up").run([&](const Strings&) {
     return list_backup_volumes(daemon);
   });

@@ -50,6 +50,7 @@ Result<Json> check_repository(const BackupJob& job) {
 constexpr std::pair<std::string_view, Result<Json> (*)(const BackupJob&)> kJobActions[] = {
     {"init", &open_or_create_repository},
     {"run", &save_backup},
+    {"restore", &restore_backup},
     {"check", &check_repository},
     {"ls", [](const BackupJob& job) { return list_backups(job.restic); }},
 };

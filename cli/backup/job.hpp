@@ -38,6 +38,14 @@ Result<Json> request_job(const Daemon& daemon, const Json& request);
 // "Nodes"}, as in backup.json. A node that didn't answer has an "Error".
 Result<Json> survey_volumes(const Daemon& daemon);
 
+// Makes the request for `action`, with the repository that `arguments` names, if any.
+Result<Json> job_request(const char* action, const RepositoryFlags& flags,
+                         const Strings& arguments);
+// "2026-08-04T10:00:00.123Z" as "2026-08-04 10:00:00 UTC".
+std::string backup_time_text(const std::string& time);
+// Adds `restore` to the group `skep backup`.
+void add_backup_restore(const Command& group, const Daemon& daemon);
+
 // --- on the manager
 
 // What an action works with. Lines that it writes to standard error are shown to the user.
@@ -64,6 +72,8 @@ Status check_backups(const Restic& restic);
 Status prune_backups(const BackupJob& job);
 // The action "run": makes one backup. Returns {"ID", "Complete", "Failure", "Labelled"}.
 Result<Json> save_backup(const BackupJob& job);
+// The action "restore". Returns the plan that it has carried out (daemon/api/skep/restores.cpp).
+Result<Json> restore_backup(const BackupJob& job);
 
 // Carries out the request on standard input, and returns the exit code.
 int serve_job(const Daemon& daemon);

@@ -92,6 +92,7 @@ class VolumeLease {
   std::unique_ptr<std::atomic<int>> renewals_left_;  // shared with the thread; during() lowers it
   std::jthread renewer_;                             // owns the connection
 };
+
 // Checks that a restore would be accepted, before any container that uses the volume is stopped.
 Status check_restore(const Daemon& daemon, VolumeSite site, std::string query);
 

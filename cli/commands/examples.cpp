@@ -189,6 +189,10 @@ skep backup init --schedule '30 2 * * * Europe/Berlin' --keep daily=14,monthly=1
 skep backup run
 # List the backups in the cluster's repository
 skep backup ls
+# Put the newest backup of a volume in the place of its data
+skep backup restore --volume shop_db --replace
+# Bring everything back, on a new cluster
+skep backup restore --all --password-file password.txt --env-file s3.env s3:s3.example.com/backups
 # See which volumes are saved, and how
 skep backup volumes
 # Download and verify everything in the repository

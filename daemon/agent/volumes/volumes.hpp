@@ -68,7 +68,7 @@ class Volumes {
   virtual std::vector<std::string> drivers() const = 0;
 };
 
-// Set by skep: Marks a volume that a move has brought to a node, until a container first mounts it.
+// Set by skep: Marks a volume that was moved or restored to a node, until a container first mounts it.
 // Its task may take minutes to pull an image, so `skep volume prune` leaves the volume alone
 // although it looks unused. `skep volume rm` removes it as usual.
 inline constexpr const char* kMovedHereLabel = "skep.moved-here";

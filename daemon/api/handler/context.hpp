@@ -126,6 +126,7 @@ extern const Routes kFileRoutes;
 extern const Routes kNetRoutes;
 extern const Routes kVolumeRoutes;
 extern const Routes kSnapshotRoutes;
+extern const Routes kRestoreRoutes;
 extern const Routes kPluginRoutes;
 extern const Routes kUserRoutes;
 extern const Routes kHttpsRoutes;

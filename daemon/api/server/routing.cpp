@@ -264,7 +264,7 @@ Dispatcher::Dispatcher() {
                               kMetricsRoutes,      kPlacementGroupRoutes,
                               kRolloutRoutes,      kStackRoutes,
                               kComposeRoutes,      kBackupRoutes,
-                              kAbsentRoutes}) {
+                              kRestoreRoutes,      kAbsentRoutes}) {
     for (const Route& route : routes) {
       SKEP_ASSERT(route.needs >= Role::read, "every route names the role that it needs");
       patterns_.push_back({split(route.pattern), route});

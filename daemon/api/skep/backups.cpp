@@ -51,6 +51,9 @@ Result<model::Backups> stored_backups(const Context& context) {
 // Adds the cluster's repository to a job's request.
 Status add_own_repository(const Context& context, nlohmann::json& job) {
   SKEP_TRY_ASSIGN(const model::Backups backups, stored_backups(context));
+  if (backups.location.empty() && job_text(job, "Action") == "restore")
+    return fail(ErrorKind::precondition,
+                "this cluster has no repository; name the one to restore from");
   if (backups.location.empty())
     return fail(ErrorKind::precondition, "backups are off; first run `skep backup init`");
   if (backups.folder_node && backups.folder_node != context.control.membership().node)

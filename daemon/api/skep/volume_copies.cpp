@@ -2,13 +2,14 @@
 //
 //   POST /backup?users=&lease=   sends the volume's files as an archive
 //   POST /measure?users=         like /backup, but only counts the bytes and files
-//   POST /restore?users=&lease=&replace=&move=&bytes=&files=&filled-from=   extracts the body
+//   POST /restore?users=&lease=&replace=&move=&like=&bytes=&files=&filled-from=   extracts the body
 //   POST /check                  runs only the initial checks of /restore, with the same query
 //   POST /spare, DELETE /spare   marks or unmarks the volume as an old copy left by a move
 //
 // `users` says what to do about containers that mount the volume. `lease` is a volume lease's id.
 // With `plain=1`, the archive of a backup or a restore is a tar without zstd.
-// `move` is the JSON with which to create a moved volume. agent::VolumeCopy explains the rest.
+// `move` is the JSON with which to create a moved volume, and `like` the same for a restored one.
+// agent::VolumeCopy explains the rest.
 //
 // A backup is framed like a container's stdout and stderr, so that an error can follow partial
 // data. Stdout is the archive. Stderr has JSON lines: {"Bytes", "Files"} so far, or {"Warning"}.
@@ -81,11 +82,12 @@ Answer write_volume(Context& context, const Request& request, Exchange& exchange
   copy.replace = request.query_flag("replace");
   copy.filled_from = request.query_value("filled-from");
   copy.is_move = !request.query_value("move").empty();
-  if (copy.is_move) {
+  const std::string_view settings = request.query_value(copy.is_move ? "move" : "like");
+  if (!settings.empty()) {
     SKEP_CO_TRY_ASSIGN(const docker_json::VolumeCreate like,
-                       docker_json::parse_volume_create(request.query_value("move")));
+                       docker_json::parse_volume_create(settings));
     copy.volume = {copy.volume.name, like.driver, like.options, like.labels};
-    copy.volume.labels[agent::kSpareVolumeLabel] = "";
+    if (copy.is_move) copy.volume.labels[agent::kSpareVolumeLabel] = "";
     copy.volume.labels[agent::kMovedHereLabel] = "";
   }
   copy.source = [&exchange] { return exchange.read_body(); };

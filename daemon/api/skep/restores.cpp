@@ -1,0 +1,139 @@
+// The endpoint with which `skep backup restore` adds a snapshot's objects to the running cluster.
+//
+//   POST /skep/v1/snapshot/merge   takes the line below, then a plain snapshot
+//        {"Stack", "Volume", "Substitutes": {OLD: NEW}, "AllowEmpty", "Volumes": [..], "Filled"}
+//
+// "Volumes" is from the backup's backup.json. The answer is the plan (core/planner/restore_plan.hpp):
+//        {"Targets": [{"Index", "Node", "Driver"}], "Images": [{"Name", "Digest", "Missing"}],
+//         "Services", "Notes", "LeftOut"}
+// Without "Filled", nothing is changed. The client fills the volumes, posts the images' blobs, and
+// repeats the request with the "Targets" as "Filled". That creates the objects.
+// SPDX-License-Identifier: Apache-2.0
+#include <nlohmann/json.hpp>
+
+#include "core/planner/restore_plan.hpp"
+#include "core/rules/image_reference.hpp"
+#include "core/store/state_codec.hpp"
+#include "daemon/api/handler/context.hpp"
+#include "daemon/api/handler/json_text.hpp"
+#include "daemon/base/random_ids.hpp"
+#include "daemon/storage/archive.hpp"
+#include "sdk/os/json.hpp"
+
+namespace skep::api {
+namespace {
+
+constexpr uint64_t kMergeBytesMax = uint64_t{4} << 30;  // as for /snapshot/restore
+
+Result<planner::RestoreWish> parse_restore_wish(const nlohmann::json& head) try {
+  planner::RestoreWish wish{head.value("Stack", ""), head.value("Volume", ""),
+                            head.value("Substitutes", model::Labels()),
+                            head.value("AllowEmpty", false)};
+  for (const nlohmann::json& one : head.at("Volumes")) {
+    wish.volumes.push_back({one.value("Name", ""),
+                            model::NodeId::parse(one.value("Node", "")).value_or(model::NodeId()),
+                            one.value("Hostname", ""),
+                            one.value("Services", std::vector<std::string>())});
+  }
+  return wish;
+} catch (const nlohmann::json::exception& wrong) {
+  return fail(ErrorKind::invalid, std::string("can't read the request: ") + wrong.what());
+}
+
+std::vector<manager::Write> restore_writes(const planner::RestorePlan& plan,
+                                           const model::Cluster& cluster) {
+  std::vector<manager::Write> writes;
+  if (plan.settings)
+    writes.emplace_back(manager::UpdateCluster{cluster.id, cluster.meta.version, *plan.settings});
+  for (const auto& [id, node] : plan.nodes)
+    writes.emplace_back(manager::UpdateNode{id, node.meta.version, node.spec});
+  for (const auto& one : plan.users) writes.emplace_back(manager::AddUser{one});
+  for (const auto& one : plan.https) writes.emplace_back(one);
+  for (const auto& one : plan.networks) writes.emplace_back(manager::CreateNetwork{one});
+  for (const auto& one : plan.configs) writes.emplace_back(manager::CreateFile<model::Config>{one});
+  for (const auto& one : plan.secrets) writes.emplace_back(manager::CreateFile<model::Secret>{one});
+  for (const auto& one : plan.claims) writes.emplace_back(manager::ClaimVolume{one});
+  for (const auto& one : plan.stacks) writes.emplace_back(one);
+  return writes;
+}
+
+nlohmann::json restore_plan_json(const planner::RestorePlan& plan) {
+  nlohmann::json json = {{"Notes", plan.notes}, {"LeftOut", plan.left_out}};
+  json["Targets"] = json["Images"] = json["Services"] = nlohmann::json::array();
+  for (const auto& [index, target] : plan.volumes) {
+    nlohmann::json& row = json["Targets"].emplace_back();
+    row = {{"Index", index}, {"Node", target.node ? target.node.str() : ""}};
+    if (target.driver)
+      row["Driver"] = {{"Driver", target.driver->name}, {"DriverOpts", target.driver->options}};
+  }
+  for (const model::StoredImage& one : plan.images)
+    json["Images"].push_back(
+        {{"Name", model::familiar_image_name(one.name)}, {"Digest", one.digest}});
+  for (const model::StackChange& stack : plan.stacks) {
+    for (const model::ServiceSpec& spec : stack.services) json["Services"].push_back(spec.name);
+  }
+  return json;
+}
+
+// What is left to do for a request, once it is planned.
+struct Merge {
+  nlohmann::json answer;
+  std::vector<model::StoredImage> images{};
+  std::vector<manager::Write> writes{};
+};
+
+Result<Merge> plan_merge(std::string_view body, const store::View& view, model::WallTime now) {
+  const std::string_view line = body.substr(0, body.find('\n'));
+  const nlohmann::json head = parse_json(line);
+  SKEP_TRY_ASSIGN(const planner::RestoreWish wish, parse_restore_wish(head));
+  body.remove_prefix(std::min(line.size() + 1, body.size()));
+  SKEP_TRY_ASSIGN(const storage::Archive archive, storage::read_archive(body, std::nullopt));
+  SKEP_TRY_ASSIGN(store::State state, store::decode_state(archive.state));
+  store::Store saved;
+  saved.load(archive.manifest.index.value, std::move(state));
+  if (!saved.cluster()) return fail(ErrorKind::invalid, "the snapshot holds no cluster");
+  if (saved.cluster()->feature_level > view.cluster()->feature_level)
+    return fail(ErrorKind::conflict, "the backup is from a newer skep; upgrade the managers first");
+  SKEP_TRY_ASSIGN(const planner::RestorePlan plan, planner::plan_restore(saved, view, wish, now));
+  base::RandomIds ids;
+  if (const Status fits = planner::try_restore(view, plan, ids); !fits)
+    return fail(ErrorKind::conflict,
+                "the backup doesn't fit this cluster: " + fits.error().message);
+  const nlohmann::json answer = restore_plan_json(plan);
+  if (!head.contains("Filled")) return Merge{.answer = answer};
+  if (head.at("Filled") != answer.at("Targets"))
+    return fail(ErrorKind::conflict, "the nodes have changed meanwhile; repeat the command");
+  return Merge{answer, plan.images, restore_writes(plan, *view.cluster())};
+}
+
+Answer merge_snapshot(Context& context, const Request& request, Exchange& exchange) {
+  LargeRead read = co_await LargeRead::begin(context);
+  SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
+  const model::WallTime now = context.options.now();
+  Merge merge;
+  const auto plan = [&]() -> Status {
+    SKEP_TRY_ASSIGN(merge, plan_merge(request.body, *store, now));
+    return {};
+  };
+  SKEP_CO_TRY(co_await read.run(plan));
+  for (size_t at = 0; at < merge.images.size(); ++at) {
+    const Result<model::StoredImage> pushed =
+        co_await while_connected(exchange, context.control.push_image(merge.images[at]));
+    if (pushed) continue;
+    // A partial backup may lack an image, which must not hold up the other services.
+    if (pushed.error().kind != ErrorKind::not_found) co_return fail(pushed.error());
+    merge.answer["Images"][at]["Missing"] = true;
+    merge.answer["LeftOut"].push_back("image " + merge.images[at].name +
+                                      ": the backup lacks its data; push it again");
+  }
+  for (manager::Write& write : merge.writes)
+    SKEP_CO_TRY(co_await context.control.write(std::move(write)));
+  co_return Response::json(json_text(merge.answer));
+}
+
+}  // namespace
+
+const Routes kRestoreRoutes = {{"POST", "/skep/v1/snapshot/merge", &merge_snapshot, Role::admin,
+                                Fresh::required, kMergeBytesMax}};
+
+}  // namespace skep::api
