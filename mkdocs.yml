@@ -49,6 +49,7 @@ nav:
       - guides/back-up.md
       - guides/move-a-volume.md
       - guides/replace-a-manager.md
+      - guides/restore-a-snapshot.md
       - guides/*.md
   - Concepts: [concepts/services.md, concepts/failures.md, concepts/networks.md, concepts/volumes.md, concepts/*.md]
   - Reference:
