@@ -208,9 +208,9 @@ fetch_firewalls() {
   done
 }
 
-# fetch_peer FOLDER PACKAGE[=VERSION]: a program that Debian lacks. Without micromamba, its test is skipped and says so.
+# fetch_peer FOLDER PACKAGE[=VERSION] [PROGRAM]: a program that Debian lacks. Without micromamba, its test is skipped.
 fetch_peer() {
-  [[ ! -x out/$1/bin/${2%=*} ]] && type -P micromamba >/dev/null || return 0
+  [[ ! -x out/$1/bin/${3:-${2%=*}} ]] && type -P micromamba >/dev/null || return 0
   micromamba create -qy --no-deps --override-channels -c conda-forge -p "$PWD/out/$1" "$2" >&2 ||
     echo "dev: can't fetch $2; the test that needs it is skipped" >&2
 }

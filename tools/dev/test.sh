@@ -65,6 +65,7 @@ usual_tests() {
     fetch_dockerd
     fetch_builders
     fetch_prometheus
+    fetch_peer seaweedfs seaweedfs=4 weed
     python3 -B tests/apps/wordpress.py
     install_missing "$browser_packages"
     install_missing "$site_packages"

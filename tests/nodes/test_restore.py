@@ -1,0 +1,223 @@
+"""`skep backup restore`: a cluster is backed up to an S3 server by its schedule, is destroyed, and comes back on new machines.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+import contextlib
+import json
+import os
+import pathlib
+import signal
+import tempfile
+from subprocess import STDOUT
+
+import pytest
+
+import harness
+import images
+from acme import OUTSIDE, Pebble, point
+from harness import (FROM_OUTSIDE, HTTPD, SKEP, TREE, Cluster, Matching, Node, after, background, curl, eventually, needs, node1,
+                     node2, node3, playground, run)
+from sites import Sites
+
+WEED = TREE / "out/seaweedfs/bin/weed"  # `./dev test --all` fetches it from conda-forge if micromamba is installed
+pytestmark = [pytest.mark.endurance, needs("restic", "pebble", "uacme"),
+              pytest.mark.skipif(not WEED.exists(), reason="it needs SeaweedFS, which ./dev fetches with micromamba")]
+NET = "10.78.0"  # of the new machines
+HOST = "shop.example.com"
+KEYS = {"AWS_ACCESS_KEY_ID": "tester", "AWS_SECRET_ACCESS_KEY": "only-for-this-test"}
+STACK = f"""
+services:
+  db:
+    image: team/postgres:1
+    environment: {{POSTGRES_PASSWORD_FILE: /run/secrets/password}}
+    secrets: [password]
+    volumes: [db:/var/lib/postgresql/data]
+    deploy:
+      labels: {{skep.backup: pause}}
+      placement: {{constraints: [node.labels.disk==ssd]}}
+  web:
+    image: team/web:1
+    stop_signal: KILL
+    configs: [motto]
+    volumes: [uploads:/uploads, /anonymous]
+    deploy:
+      labels: {{skep.backup: live, skep.https: {HOST}, skep.anonymous-volumes: keep}}
+      placement: {{constraints: [node.hostname=={node3.name}]}}
+volumes: {{db: null, uploads: null}}
+secrets: {{password: {{external: true}}}}
+configs: {{motto: {{content: hello}}}}
+"""
+
+
+class Bucket(contextlib.ExitStack):
+    """SeaweedFS on the nodes' network. Its files outlive the playground; close() ends the server."""
+
+    def __init__(self, folder):
+        super().__init__()
+        self.folder = folder
+        (folder / "password").write_text("a password\n")
+        (folder / "keys").write_text("".join(f"{name}={value}\n" for name, value in KEYS.items()))
+
+    def serve(self, address):
+        self.url = f"s3:http://{address}:8333/backups"
+        self.flags = f"{self.url} --password-file {self.folder}/password --env-file {self.folder}/keys"
+        self.server = self.enter_context(background(
+            *FROM_OUTSIDE, WEED, "server", "-s3", f"-dir={self.folder}", "-ip=127.0.0.1", f"-s3.ip.bind={address}",
+            "-master.volumeSizeLimitMB=512", "-volume.max=100", "-volume.minFreeSpace=0", "-master.telemetry=false",
+            errors=self.folder / "log", cwd=self.folder, env={"PATH": os.environ["PATH"], **KEYS}, start_new_session=True))
+        eventually(lambda: curl(f"http://{address}:8333/"), Matching("AccessDenied"), within_s=120)
+
+    def restic(self, script):
+        """Runs restic's own command, and the rest of a pipeline."""
+        return run(*FROM_OUTSIDE, "bash", "-o", "pipefail", "-c", f"restic --no-cache --no-lock {script}",
+                   env={"PATH": os.environ["PATH"], "RESTIC_REPOSITORY": self.url, "RESTIC_PASSWORD": "a password", **KEYS})
+
+
+@pytest.fixture(scope="module")
+def bucket(shared):
+    with tempfile.TemporaryDirectory() as folder, Bucket(pathlib.Path(folder)) as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def before():
+    """What was true of the lost cluster."""
+    return {}
+
+
+@pytest.fixture
+def new():
+    """The second of the new managers, which doesn't lead."""
+    return new_node(2)
+
+
+def new_node(number):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(harness, "PREFIX", "new")
+        node = Node(number)
+    node.address = f"{NET}.{10 + number}"
+    return node
+
+
+def sql(node, statement):
+    return node.skep("exec shop_db.1 psql -U postgres -Atc", statement)
+
+
+def push(source, name):
+    node1.docker("pull", source)
+    node1.docker("tag", source, name)
+    node1.skep("image push --from manager", name)
+
+
+def restore(node, bucket, flags, **options):
+    return node.skep(f"backup restore {bucket.flags} {flags}", stderr=STDOUT, timeout_s=600, **options)
+
+
+def test_a_busy_cluster_is_saved_by_its_schedule_and_then_lost(bucket, before, tmp_path):
+    Cluster(3)
+    bucket.serve(OUTSIDE)
+    node1.configure("api", 'listen = "0.0.0.0:2376"')
+    node1.restart()
+    eventually(lambda: node1.skep("user add ann --role read -o", tmp_path / "ann.tar"))
+    run("tar", "-xf", tmp_path / "ann.tar", "-C", bucket.folder)
+    images.push("postgres", "postgres:1")
+    push("postgres:1", "team/postgres:1")
+    push(HTTPD, "team/web:1")
+    node1.skep("swarm update --task-history-limit 3")
+    node1.skep("node update --label-add disk=ssd", node2.name)
+    node1.skep("secret create password -", input="open sesame")
+    node1.skep("service create -d --name cache --mount source=cache,target=/cache", HTTPD)
+    node1.skep("service create -d --name once --mode replicated-job --entrypoint true", HTTPD)
+    point(HOST, node1.address)
+    with Pebble(tmp_path, node1) as ca:
+        node1.skep(f"https setup --agree-tos {ca.flags}")
+        node1.skep("stack deploy -c - shop", input=STACK, timeout_s=300)
+        before["sites"] = sites = Sites(ca.root)
+        sites.wait_for(HOST, "/who")
+    before.update(serial=sites.serial(HOST), ca=node1.skep("https ca"))
+    push(harness.BUSYBOX, "team/web:1")  # the service stays with the earlier build
+    node1.exec("shop_web.1", "echo cat >/uploads/picture; echo dog >/anonymous/picture")
+    sql(node1, "create table orders (id serial primary key, filler text)")
+    node1.docker("exec -d shop_db.1 sh -c", "while :; do echo \"insert into orders (filler) values (repeat('x', 999));"
+                 " select pg_sleep(0.005);\"; done | psql -U postgres >/dev/null")
+    before["rows"] = eventually(lambda: (rows := int(sql(node1, "select count(*) from orders"))) > 500 and rows)
+    node1.skep(f"backup init {bucket.flags} --schedule '* * * * *'")
+    eventually(lambda: node1.skep("backup ls -q"), within_s=300, every_s=5)
+    rows = sql(node1, "select count(*) from orders")
+    eventually(lambda: sql(node1, "select count(*) from orders") != rows)  # the load has outlasted the backup
+    for node in node1, node2, node3:
+        node.playground("crash")
+    bucket.server.terminate()
+    bucket.server.wait()
+    Cluster.remove()
+    playground("up", "--hostname-prefix", "new", "--net", NET)
+    new_node(1).promote(new_node(2), new_node(3))
+    bucket.serve(f"{NET}.1")
+    before["snapshots"] = eventually(lambda: bucket.restic("list snapshots"))
+
+
+@after(test_a_busy_cluster_is_saved_by_its_schedule_and_then_lost)
+def test_restic_reads_the_data_without_skep(bucket):
+    assert bucket.restic("dump --path /shop_uploads.tar latest /shop_uploads.tar | tar -xO") == "cat"
+    assert json.loads(bucket.restic("snapshots --json --path /shop_db.tar"))
+
+
+@after(test_a_busy_cluster_is_saved_by_its_schedule_and_then_lost)
+def test_bad_input_and_a_dry_run_change_nothing(bucket, new, tmp_path):
+    (tmp_path / "wrong").write_text("wrong")
+    new.skep("backup restore --all " + bucket.flags.replace(f"{bucket.folder}/password", f"{tmp_path}/wrong"), fails="password")
+    new.skep("backup restore --all " + bucket.flags.replace("/backups", "/absent"), fails="(?i)repository")
+    restore(new, bucket, "", fails="give one of --all")
+    restore(new, bucket, "--stack nothing", fails="no backup has a stack nothing")
+    restore(new, bucket, "--volume nothing", fails="no backup has a volume nothing")
+    restore(new, bucket, "--all --backup 12345678", fails="no such backup")
+    restore(new, bucket, "--all --substitute nobody=new1", fails="nobody isn't a node that was lost")
+    restore(new, bucket, "--all --dry-run", fails="Not restored: service cache: cache has no backup.*--allow-empty")
+    assert new.skep("service ls -q") == new.skep("secret ls -q") == new.skep("volume ls --all-nodes -q") == ""
+
+
+@after(test_a_busy_cluster_is_saved_by_its_schedule_and_then_lost)
+def test_an_interrupted_restore_starts_no_service(bucket, new, tmp_path):
+    output = tmp_path / "output"
+    with background(SKEP, "-H", new.host, "backup", "restore", "--all", *bucket.flags.split(), output=output, stderr=STDOUT):
+        eventually(output.read_text, Matching("Restored volume"), within_s=180, every_s=0.05)
+        bucket.server.send_signal(signal.SIGSTOP)
+    try:
+        eventually(lambda: new.shell("pgrep -f 'backup [j]ob' || true"), "")
+    finally:
+        bucket.server.send_signal(signal.SIGCONT)
+    assert new.skep("service ls -q") == ""
+
+
+@after(test_a_busy_cluster_is_saved_by_its_schedule_and_then_lost)
+def test_one_command_brings_the_cluster_back(bucket, new, before):
+    print(restore(new, bucket, "--all --allow-empty"))
+    rows = before["rows"]
+    eventually(lambda: sql(new, f"select count(*) from orders where id <= {rows}"), str(rows), within_s=180)
+    before["sites"].wait_for(HOST, "/who", new)
+    assert before["sites"].serial(HOST, new) == before["serial"] and new.skep("https ca") == before["ca"]
+    assert new.exec("shop_web.1", "cat /uploads/picture /anonymous/picture /motto") == "cat\ndog\nhello"
+    assert new.exec("shop_db.1", "cat /run/secrets/password") == "open sesame"
+    assert new.get("/swarm")["Spec"]["Orchestration"]["TaskHistoryRetentionLimit"] == 3
+    assert not new.tasks("once")
+    new.skep("backup run", fails="backup init")
+    assert bucket.restic("list snapshots") == before["snapshots"]
+    new.configure("api", 'listen = "0.0.0.0:2376"')
+    new.restart()
+    ann = "--cacert", bucket.folder / "ca.pem", "--cert", bucket.folder / "cert.pem", "--key", bucket.folder / "key.pem"
+    eventually(lambda: curl(*ann, f"https://{new.address}:2376/services"), Matching("shop_db"))
+
+
+@after(test_one_command_brings_the_cluster_back)
+def test_data_is_overwritten_only_with_a_flag(bucket, new):
+    eventually(lambda: new.exec("shop_web.1", "echo bird | tee /uploads/picture"))
+    assert "Restored" not in restore(new, bucket, "--all")
+    assert new.exec("shop_web.1", "cat /uploads/picture") == "bird"
+    new.skep(f"backup init {bucket.flags}")
+    new.skep("backup run", timeout_s=300)
+    new.exec("shop_web.1", "echo fish >/uploads/picture")
+    new.skep("stack rm shop")
+    new.skep("backup restore --all", fails="several clusters")
+    new.skep("backup restore --stack shop", fails="has data; add --replace")
+    new.skep("backup restore --stack shop --replace", timeout_s=300)
+    eventually(lambda: new.exec("shop_web.1", "cat /uploads/picture"), "bird")
