@@ -148,16 +148,19 @@ Status check_refill(const BackupJob& job, const Json& index, const Json& target,
                                             : volume_on(job.daemon, node, name));
   const bool replaces = flag_at(job.request, "/Replace");
   if (replaces) volume.query += "&replace=1";
-  std::string check = fmt::format("{}&bytes={}", volume.query, integer_at(volume.saved, "/Bytes"));
+  std::string check = volume.query;
   if (!volume.site.exists()) {
     SKEP_TRY_ASSIGN(Json settings, settings_for(volume, target));
     check += "&like=" + url_escape(compact(settings));
     settings["Labels"][kRestoredLabel] = snapshot;
     volume.query += "&like=" + url_escape(compact(settings));
   }
-  const Status free = check_restore(job.daemon, volume.site, check);
+  const std::string room = fmt::format("&bytes={}", integer_at(volume.saved, "/Bytes"));
+  const Status free = check_restore(job.daemon, volume.site, check + room);
   if (free) refills.push_back(volume);
-  if (free || free.error().message.find("it has data") == std::string::npos) return free;
+  if (free || replaces || free.error().kind != ErrorKind::conflict) return free;
+  // The conflict is about existing data if the permission to replace that resolves it.
+  SKEP_TRY(check_restore(job.daemon, volume.site, check + "&replace=1"));
   const Json present = parse_json<Json>(volume.site.settings);
   const bool is_done = text_at(present, std::string("/Labels/") + kRestoredLabel) == snapshot;
   // The spare copy that a move has left behind may be months older than the backup.

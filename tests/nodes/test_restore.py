@@ -177,7 +177,7 @@ def test_bad_input_and_a_dry_run_change_nothing(bucket, new, tmp_path):
 
 
 @after(test_a_busy_cluster_is_saved_by_its_schedule_and_then_lost)
-def test_an_interrupted_restore_starts_no_service(bucket, new, tmp_path):
+def test_an_interrupted_restore_keeps_its_finished_volumes_and_starts_no_service(bucket, new, tmp_path):
     output = tmp_path / "output"
     with background(SKEP, "-H", new.host, "backup", "restore", "--all", *bucket.flags.split(), output=output, stderr=STDOUT):
         eventually(output.read_text, Matching("Restored volume"), within_s=180, every_s=0.05)
@@ -187,6 +187,7 @@ def test_an_interrupted_restore_starts_no_service(bucket, new, tmp_path):
     finally:
         bucket.server.send_signal(signal.SIGCONT)
     assert new.skep("service ls -q") == ""
+    assert restore(new, bucket, "--stack shop --dry-run") == Matching("Keeping volume .* restored before")
 
 
 @after(test_a_busy_cluster_is_saved_by_its_schedule_and_then_lost)
