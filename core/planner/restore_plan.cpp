@@ -257,6 +257,12 @@ class RestorePlanner {
       if (claim->node == place.node && std::ranges::count(names, claim->volume) > 0)
         add_claim(*claim, node);
     });
+    if (view_.node(place.node)) {
+      plan_.evictions.push_back({.volumes = {place.volume},
+                                 .node = place.node,
+                                 .purpose = "a restore",
+                                 .stops_users = true});
+    }
     for (const std::string& name : names) {
       const auto data = std::ranges::find_if(data_, [&](const VolumeClaim& one) {
         return one.volume == name && current(one).node == place.node;

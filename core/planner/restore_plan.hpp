@@ -51,6 +51,9 @@ struct RestorePlan {
   std::vector<model::FileSpec> configs, secrets;
   std::vector<model::VolumeClaim> claims;
   std::vector<model::StackChange> stacks;  // a service outside a stack has a nameless one
+  // Each is taken and ended at once. That replaces the tasks that are still in their grace period on
+  // a lost node, and would return to the old data if the node came back.
+  std::vector<model::VolumeLease> evictions;
 
   std::vector<std::string> notes;     // sentences on what differs from the backup
   std::vector<std::string> left_out;  // sentences on what can't be restored yet, with a way out

@@ -54,6 +54,7 @@ std::vector<manager::Write> restore_writes(const planner::RestorePlan& plan,
   for (const auto& one : plan.secrets) writes.emplace_back(manager::CreateFile<model::Secret>{one});
   for (const auto& one : plan.claims) writes.emplace_back(manager::ClaimVolume{one});
   for (const auto& one : plan.stacks) writes.emplace_back(one);
+  for (const auto& one : plan.evictions) writes.emplace_back(manager::LeaseVolumes{one});
   return writes;
 }
 
@@ -126,8 +127,13 @@ Answer merge_snapshot(Context& context, const Request& request, Exchange& exchan
     merge.answer["LeftOut"].push_back("image " + merge.images[at].name +
                                       ": the backup lacks its data; push it again");
   }
-  for (manager::Write& write : merge.writes)
-    SKEP_CO_TRY(co_await context.control.write(std::move(write)));
+  for (const manager::Write& write : merge.writes) {
+    SKEP_CO_TRY_ASSIGN(const std::string made, co_await context.control.write(write));
+    if (!std::holds_alternative<manager::LeaseVolumes>(write)) continue;
+    const manager::EndVolumeLease end{
+        model::VolumeLeaseId::parse(made).value_or(model::VolumeLeaseId())};
+    SKEP_CO_TRY(co_await context.control.write(end));
+  }
   co_return Response::json(json_text(merge.answer));
 }
 
