@@ -99,6 +99,39 @@ Status run_in_task(const Daemon& daemon, const std::string& task, const std::str
   return fail(ErrorKind::unavailable, "its command exited with " + compact(code));
 }
 
+// Puts the volumes to save into groups that must be from one moment, such as a database's files and
+// its log: those that are paused or stopped, and are linked by the replicas that mount them.
+std::vector<std::vector<Json>> volume_groups(const Json& volumes) {
+  const auto is_linkable = [](const Json& volume) {
+    // A shared volume would link the replicas on all nodes, although it pauses only those of one.
+    return text_at(volume, "/Method") != "live" &&
+           (text_at(volume, "/Kind") != "shared" || array_at(volume, "/Replicas").size() == 1);
+  };
+  std::vector<std::vector<Json>> groups;
+  for (const Json& volume : volumes) {
+    const std::string method = text_at(volume, "/Method");
+    if (method.empty() || method == "off" || text_at(volume, "/Name").starts_with('/')) continue;
+    const auto is_linked = [&](const Json& other) {
+      const Json &ours = array_at(volume, "/Replicas"), &theirs = array_at(other, "/Replicas");
+      return std::find_first_of(ours.begin(), ours.end(), theirs.begin(), theirs.end()) !=
+                 ours.end() &&
+             is_linkable(volume) && is_linkable(other);
+    };
+    std::vector<Json> joined;
+    std::erase_if(groups, [&](const std::vector<Json>& group) {
+      if (std::ranges::none_of(group, is_linked)) return false;
+      joined.insert(joined.end(), group.begin(), group.end());
+      return true;
+    });
+    joined.push_back(volume);
+    // A paused container can't stop cleanly, so those to stop come first.
+    std::ranges::stable_partition(
+        joined, [](const Json& one) { return text_at(one, "/Method") == "stop"; });
+    groups.push_back(std::move(joined));
+  }
+  return groups;
+}
+
 class BackupRun {
  public:
   explicit BackupRun(const BackupJob& job) : job_(job) {}
@@ -107,13 +140,19 @@ class BackupRun {
     SKEP_TRY_ASSIGN(const Json survey, survey_volumes(job_.daemon));
     std::set<std::string> labelled;
     for (const Json& volume : array_at(survey, "/Volumes")) {
-      const std::string method = text_at(volume, "/Method"), name = text_at(volume, "/Name");
       if (flag_at(volume, "/Labelled") && !array_at(volume, "/Services").empty() &&
           labelled.size() < kLabelledVolumesMax)
-        labelled.insert(name);
-      if (method.empty() || method == "off" || name.starts_with('/')) continue;
-      if (const Status saved = save_volume(volume); !saved) {
-        note_failure(volume_title(volume), saved.error().message);
+        labelled.insert(text_at(volume, "/Name"));
+    }
+    for (std::vector<Json>& group : volume_groups(array_at(survey, "/Volumes"))) {
+      const Status saved = save_group(group);
+      const Status released = release_holds();
+      for (const Json& volume : group) {
+        if (saved && released) {
+          volumes_.push_back(volume);
+          continue;
+        }
+        note_failure(volume_title(volume), (saved ? released : saved).error().message);
         SKEP_TRY(carry_over([&](const Json& old) { return is_same_volume(volume, old); }));
       }
     }
@@ -134,6 +173,9 @@ class BackupRun {
   }
 
  private:
+  // Whether a volume's containers resume after its copy, or only in release_holds().
+  enum class Resume : uint8_t { at_once, later };
+
   void note_failure(const std::string& what, const std::string& why) {
     failures_.push_back(model::printable(what + ": " + ellipsis(why, 1000)));
     job_says("Can't save " + failures_.back());
@@ -149,13 +191,50 @@ class BackupRun {
                         " is complete, but old ones weren't deleted: " + pruned.error().message;
   }
 
-  Status stream_volume(VolumeSite site, const std::string& method,
-                       const Restic::Write& write) const {
+  // Saves the volumes, and completes their entries. Call release_holds() afterwards.
+  Status save_group(std::vector<Json>& group) {
+    for (const Json& volume : group) {
+      for (const Json& one : array_at(volume, "/Commands")) {
+        job_progress(text_at(volume, "/Name") + ": running its command");
+        const auto [ran, is_new] = commands_.try_emplace(compact(one));
+        if (is_new)
+          ran->second = run_in_task(job_.daemon, text_at(one, "/Task"), text_at(one, "/Command"));
+        if (!ran->second) return ran->second;
+      }
+    }
+    // If the repository is locked, wait for it while the containers still run.
+    if (group.size() > 1) SKEP_TRY(job_.restic.run({"cat", "config"}));
+    std::set<std::string> held;  // a node allows few holds, so the same replicas get only one
+    for (Json& volume : group) {
+      const bool holds =
+          &volume != &group.back() && held.insert(compact(volume["Replicas"])).second;
+      SKEP_TRY(save_volume(volume, holds ? Resume::later : Resume::at_once));
+    }
+    return {};
+  }
+
+  // Fails if a hold has ended before, because the volumes are then from different moments.
+  Status release_holds() {
+    Status all;
+    for (const VolumeSite& site : std::exchange(paused_, {})) {
+      if (const auto one = site.daemon.post(site.path("release?users=refuse")); !one)
+        all = fail(one.error());
+    }
+    for (const VolumeLease& lease : std::exchange(leases_, {})) {
+      if (const Status one = lease.end(); !one) all = one;
+    }
+    return all;
+  }
+
+  Status stream_volume(VolumeSite site, const std::string& method, Resume resume,
+                       const Restic::Write& write) {
     // A command in a volume's own label has no service to run in, so it counts as "pause".
     const std::string users = method == "stop" ? "stop" : method == "live" ? "warn" : "pause";
     std::string query = "backup?plain=1&users=" + users;
+    const bool stays_paused = resume == Resume::later && users == "pause";
+    if (stays_paused) query += "&hold=1";
     const VolumeLease::Wish wish{.purpose = "a backup", .stops_users = method == "stop"};
-    SKEP_TRY_ASSIGN(const auto lease, lease_for_copy(job_.daemon, wish, site, query));
+    SKEP_TRY_ASSIGN(auto lease, lease_for_copy(job_.daemon, wish, site, query));
     const auto pass = [&](std::string_view bytes) {
       return lease ? lease->during([&] { return write(bytes); }) : write(bytes);
     };
@@ -163,26 +242,21 @@ class BackupRun {
       job_progress(site.name + ": " + format_decimal_bytes(bytes));
     };
     SKEP_TRY_ASSIGN(const VolumeRead read, read_volume(site, query, pass, show));
-    if (lease) SKEP_TRY(lease->end());
+    if (stays_paused) paused_.push_back(site);
+    if (lease && resume == Resume::at_once) SKEP_TRY(lease->end());
+    if (lease && resume == Resume::later) leases_.push_back(std::move(*lease));
     return write(read.tail);
   }
 
-  Status save_volume(Json volume) {
+  Status save_volume(Json& volume, Resume resume) {
     const std::string name = text_at(volume, "/Name"), node = text_at(volume, "/Node");
     SKEP_TRY_ASSIGN(const VolumeSite site, node.empty()
                                                ? find_volume(job_.daemon, std::nullopt, name)
                                                : volume_on(job_.daemon, node, name));
     SKEP_TRY(site.exists());
-    for (const Json& one : array_at(volume, "/Commands")) {
-      job_progress(name + ": running its command");
-      const auto [ran, is_new] = commands_.try_emplace(compact(one));
-      if (is_new)
-        ran->second = run_in_task(job_.daemon, text_at(one, "/Task"), text_at(one, "/Command"));
-      if (!ran->second) return ran->second;
-    }
     volume["Time"] = model::time_text(now());
     const auto produce = [&](const Restic::Write& write) {
-      return stream_volume(site, text_at(volume, "/Method"), write);
+      return stream_volume(site, text_at(volume, "/Method"), resume, write);
     };
     const Strings words = {"--host=" + cluster_, "--tag=skep-volume,run=" + run_, "--stdin",
                            "--stdin-filename=" + name + ".tar"};
@@ -194,7 +268,6 @@ class BackupRun {
     volume["Bytes"] = integer_at(summary, "/total_bytes_processed");
     volume["Run"] = run_;
     report(volume_title(volume), summary);
-    volumes_.push_back(std::move(volume));
     return {};
   }
 
@@ -279,6 +352,8 @@ class BackupRun {
   const std::string run_ = std::to_string(now().unix_ns);
   std::map<std::string, Status> commands_;  // each runs once, even if its task has several volumes
   std::vector<Json> volumes_;               // the entries of backup.json
+  std::vector<VolumeSite> paused_;          // with leases_, the holds of the present group
+  std::vector<VolumeLease> leases_;
   Strings failures_;
   Json previous_;  // the last backup.json, from its first use
 };

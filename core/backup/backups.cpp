@@ -42,6 +42,9 @@ void add_targets(Targets& all, const store::View& view, const model::Task& task,
     target.is_local = is_local;
     if (!of_cluster) target.node = task.node;
     target.services.insert(spec.name);
+    if (task.node)
+      target.replicas.insert(spec.name + "." + std::to_string(task.slot.number) + "." +
+                             task.node.str());
     if (target.stack.empty()) target.stack = model::label_value(spec.labels, model::kStackLabel);
     if (!label.starts_with(model::kBackupCommandPrefix)) return ask_for(target, label);
     ask_for(target, "live");

@@ -23,6 +23,7 @@ struct Target {
   std::string method{};  // the strongest of model::kBackupMethods that is asked for; may be empty
   std::map<model::TaskId, std::string> commands{};  // to run in these tasks before the copy
   std::set<std::string> services{};
+  std::set<std::string> replicas{};  // that mount it, as SERVICE.SLOT.NODE
   std::string stack{};
 };
 

@@ -35,6 +35,10 @@ def saved():
     return {one["Name"]: one["Snapshot"] for one in backup["Volumes"]}
 
 
+def saved_file(volume, name):
+    return run("sh", "-c", f'"$@" | tar -xO --wildcards "*{name}"', "-", *RESTIC, "dump", saved()[volume], f"/{volume}.tar")
+
+
 def problems(node=node1):
     return [one["What"] for one in node.get("/skep/v1/status")["Problems"] if one["Check"] == "backups"]
 
@@ -95,7 +99,7 @@ def test_a_label_chooses_the_volume_of_a_running_service():
     node1.skep("pull", BUSYBOX)
     digest = node1.skep("image push --from manager", BUSYBOX).split(":")[-1]
     node1.skep("backup run")
-    assert run("sh", "-c", '"$@" | tar -xO --wildcards "*dump"', "-", *RESTIC, "dump", saved()["data"], "/data.tar") == "rows"
+    assert saved_file("data", "dump") == "rows"
     assert f"/images/{digest}/{digest}" in run(*RESTIC, "ls", "latest")
     assert (problems(), node2.container("db")) == ([], first)
     label("stop")
@@ -139,6 +143,19 @@ def test_no_container_stays_paused_when_the_client_or_the_manager_dies():
         client.communicate()
         eventually(lambda: state()["Failure"], containing(failure))
     node1.wait_for_managers(1)
+
+
+@pytest.mark.endurance
+@after(test_restic_alone_reads_a_volume_back)
+def test_the_volumes_of_one_replica_are_from_one_moment():
+    node1.skep("service create -d --name pair --stop-signal KILL --mount source=a,target=/a --mount source=b,target=/b", BUSYBOX,
+               "sh", "-c", "while usleep 20000; do echo x >>/a/rows; echo x >>/b/rows; done")
+    for method in ("pause", "stop"):
+        node1.skep(f"service update -d pair --label-add skep.backup={method}")
+        eventually(lambda: node1.exec("pair.1", "cat /b/rows"))
+        node1.skep("backup run")
+        assert saved_file("a", "rows").count("x") - saved_file("b", "rows").count("x") in (0, 1)
+    node1.skep("service rm pair")
 
 
 @pytest.mark.endurance

@@ -77,6 +77,12 @@ Status check_room(const VolumeSize& needs, const archiver::Head& room) {
 asio::awaitable<Status> NodeCopies::run(VolumeCopy copy) {
   const std::string name = copy.volume.name;
   SKEP_CO_TRY(model::validate_volume_name(name));
+  if (copy.action == VolumeCopy::Action::release) {
+    if (held_.erase(name) == 0)
+      co_return fail(ErrorKind::deadline,
+                     "the containers of volume " + name + " resumed too early");
+    ended_.notify();
+  }
   SKEP_CO_TRY_ASSIGN(const std::string holder, copy.lease.empty() ? random_hex_id() : copy.lease);
   const base::MonoTime limit = base::mono_time() + kEarlierCopyWait;
   while (records_.contains(name) || records_.size() >= kVolumeCopiesMax) {
@@ -87,12 +93,19 @@ asio::awaitable<Status> NodeCopies::run(VolumeCopy copy) {
               ": another copy is in progress, or is being cleaned up; try again when it has ended");
     co_await ended_.changed_within(limit - base::mono_time());
   }
+  if (copy.action == VolumeCopy::Action::release) co_return Status();
   CopyRecord& record = records_[name] = CopyRecord{name, holder, !copy.lease.empty()};
   if (excludes_users(copy.users)) node_.volumes.reserve(name, holder);
   const bool reads =
       copy.action == VolumeCopy::Action::measure || copy.action == VolumeCopy::Action::backup;
   asio::awaitable<Status> work = reads ? read(copy, record) : write(copy, record);
   const Status done = co_await async::catching(std::move(work));
+  if (!done && done.error().kind == ErrorKind::cancelled) held_.clear();
+  if (done && copy.hold) {
+    held_.insert(name);
+    node_.background.start(hold(record));
+    co_return Status();
+  }
   const bool names_volume = record.mount_failed;
   const Status ended = co_await recover(record);
   if (ended) {
@@ -104,6 +117,17 @@ asio::awaitable<Status> NodeCopies::run(VolumeCopy copy) {
   if (!done) co_return fail(done.error().within("volume " + name));
   if (!ended) co_return fail(ended.error().within("after volume " + name + " was copied"));
   co_return Status();
+}
+
+asio::awaitable<void> NodeCopies::hold(CopyRecord& record) {
+  base::MonoTime last_copy = base::mono_time();
+  while (held_.contains(record.volume) &&
+         base::mono_time() - last_copy < ArchiveProcess::kStepMax) {
+    if (records_.size() > held_.size()) last_copy = base::mono_time();
+    co_await ended_.changed_within(std::chrono::seconds(1));
+  }
+  held_.erase(record.volume);
+  co_await recover_later(record);
 }
 
 asio::awaitable<Status> NodeCopies::read(const VolumeCopy& copy, CopyRecord& record) {

@@ -49,6 +49,8 @@ class NodeCopies final : public VolumeCopies {
   std::set<std::string> holders() const;
 
  private:
+  // Keeps the containers of a finished backup paused until its hold ends, and then cleans up.
+  asio::awaitable<void> hold(CopyRecord& record);
   asio::awaitable<Status> read(const VolumeCopy& copy, CopyRecord& record);
   asio::awaitable<Status> write(const VolumeCopy& copy, CopyRecord& record);
   // Mounts the volume for a restore, and creates it if it is missing. Fails if the volume lacks
@@ -88,6 +90,7 @@ class NodeCopies final : public VolumeCopies {
   const std::string folder_ = node_.options.data_dir + "/copies/";
   const std::string run_folder_ = node_.options.run_dir + "/copies/";  // used on a full disk
   std::map<std::string, CopyRecord> records_;                          // by volume
+  std::set<std::string> held_;  // the volumes in records_ that have a hold (VolumeCopy::hold)
   async::Signal ended_{node_.loop};
 };
 

@@ -37,12 +37,17 @@ struct VolumeCopy {
     backup,
     check,  // runs only the initial checks of a restore, and changes nothing
     restore,
+    release,  // ends the hold of a backup; fails if that has ended already
   };
   Action action = Action::backup;
   VolumeSpec volume;  // a restore creates it if it is missing
   std::string lease;  // for a cluster volume: the id of the volume lease that has attached it here
   VolumeUsers users = VolumeUsers::warn;
   bool plain = false;  // the archive isn't compressed, so that restic can deduplicate it
+  // For a backup: its containers stay paused afterwards, so that their other volumes can be copied
+  // in the same state. The hold ends with Action::release, when the client of another copy leaves,
+  // or when this node has copied nothing for two minutes.
+  bool hold = false;
   // The backup or restore runs its cancellable steps through this callback. The callback awaits the
   // given coroutine, and cancels it if the API client disconnects.
   std::function<boost::asio::awaitable<Status>(boost::asio::awaitable<Status>)> while_wanted;

@@ -247,6 +247,7 @@ Result<List> select_backup_targets(const store::View& store, const Request&) {
                           {"Node", target.node ? target.node.str() : ""},
                           {"Hostname", node ? node->description.hostname : ""},
                           {"Services", target.services},
+                          {"Replicas", target.replicas},
                           {"Stack", target.stack},
                           {"Method", target.method}};
     for (const auto& [task, command] : target.commands)
