@@ -29,6 +29,8 @@ namespace skep::cli {
 namespace {
 
 constexpr std::chrono::hours kBackupCommandTimeMax{1};
+// For all volumes of one node, so that a faulty node can't keep a backup from ending.
+constexpr std::chrono::hours kNodeCopyTimeMax{12};
 constexpr size_t kCommandOutputBytes = 200;   // of its end, for the user
 constexpr size_t kLabelledVolumesMax = 1000;  // that one node may report, and that skepd remembers
 
@@ -241,11 +243,18 @@ class BackupRun {
     const auto show = [&](uint64_t bytes) {
       job_progress(site.name + ": " + format_decimal_bytes(bytes));
     };
-    SKEP_TRY_ASSIGN(const VolumeRead read, read_volume(site, query, pass, show));
+    const Deadline begun = Deadline::clock::now();
+    model::Nanoseconds& spent = time_by_node_[site.node];
+    const auto left = std::chrono::ceil<std::chrono::milliseconds>(kNodeCopyTimeMax - spent);
+    if (left.count() <= 0)
+      return fail(ErrorKind::deadline, "its node's volumes took over 12 hours");
+    const Result<VolumeRead> read = read_volume(site, query, pass, show, left);
+    spent += Deadline::clock::now() - begun;
+    SKEP_TRY(read);
     if (stays_paused) paused_.push_back(site);
     if (lease && resume == Resume::at_once) SKEP_TRY(lease->end());
     if (lease && resume == Resume::later) leases_.push_back(std::move(*lease));
-    return write(read.tail);
+    return write(read->tail);
   }
 
   Status save_volume(Json& volume, Resume resume) {
@@ -354,6 +363,7 @@ class BackupRun {
   std::vector<Json> volumes_;               // the entries of backup.json
   std::vector<VolumeSite> paused_;          // with leases_, the holds of the present group
   std::vector<VolumeLease> leases_;
+  std::map<std::string, model::Nanoseconds> time_by_node_;
   Strings failures_;
   Json previous_;  // the last backup.json, from its first use
 };

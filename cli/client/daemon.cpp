@@ -143,9 +143,10 @@ Status Daemon::stream(std::string_view path, const ChunkSink& sink) const {
   return accepted(engine.stream(Method::get, path, {}, {.timeout = kNoTimeout}, sink));
 }
 
-Status Daemon::download(std::string_view path, const Json& body, const ChunkSink& sink) const {
+Status Daemon::download(std::string_view path, const Json& body, const ChunkSink& sink,
+                        std::chrono::milliseconds timeout) const {
   SKEP_TRY_ASSIGN(const EngineClient engine, client());
-  return accepted(engine.stream(Method::post, path, compact(body), {.timeout = kNoTimeout}, sink));
+  return accepted(engine.stream(Method::post, path, compact(body), {.timeout = timeout}, sink));
 }
 
 Result<Json> Daemon::upload(std::string_view path, std::string_view bytes) const {

@@ -80,8 +80,9 @@ struct Daemon {
   // Passes the response bytes to `sink` as they arrive.
   Status stream(std::string_view path, const ChunkSink& sink) const;
 
-  // Sends a POST and streams its large response to `sink`, without a timeout.
-  Status download(std::string_view path, const Json& body, const ChunkSink& sink) const;
+  // Sends a POST and streams its large response to `sink`. A `timeout` of zero means none.
+  Status download(std::string_view path, const Json& body, const ChunkSink& sink,
+                  std::chrono::milliseconds timeout = {}) const;
   // Sends raw bytes and returns the JSON response.
   Result<Json> upload(std::string_view path, std::string_view bytes) const;
   // Sends all that can be read from `file`, without keeping it in memory.

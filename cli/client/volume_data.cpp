@@ -262,7 +262,8 @@ Status check_restore(const Daemon& daemon, VolumeSite site, std::string query) {
 
 Result<VolumeRead> read_volume(const VolumeSite& site, const std::string& action,
                                const std::function<Status(std::string_view)>& write,
-                               const std::function<void(uint64_t)>& progress) {
+                               const std::function<void(uint64_t)>& progress,
+                               std::chrono::milliseconds timeout) {
   VolumeRead read;
   std::string line;
   const FramedStream::Sink take = [&](OutputStream stream, std::string_view bytes) {
@@ -276,14 +277,16 @@ Result<VolumeRead> read_volume(const VolumeSite& site, const std::string& action
   };
   FramedStream frames;
   Status taken;
-  const Status received =
-      site.daemon.download(site.path(action), Json::object(), [&](std::string_view chunk) {
+  const Status received = site.daemon.download(
+      site.path(action), Json::object(),
+      [&](std::string_view chunk) {
         taken = frames.feed(chunk, take);
         const size_t ready = read.tail.size() - std::min(read.tail.size(), kArchiveTailBytes);
         if (taken) taken = write(std::string_view(read.tail).substr(0, ready));
         read.tail.erase(0, ready);
         return taken.has_value();
-      });
+      },
+      timeout);
   if (received && taken) return read;
   const Error error =
       taken ? received.error().within("reading from " + site.hostname) : taken.error();

@@ -115,6 +115,7 @@ struct VolumeRead {
 // returned in VolumeRead::tail. `progress` gets the size of the files read so far.
 Result<VolumeRead> read_volume(const VolumeSite& site, const std::string& action,
                                const std::function<Status(std::string_view)>& write,
-                               const std::function<void(uint64_t)>& progress);
+                               const std::function<void(uint64_t)>& progress,
+                               std::chrono::milliseconds timeout = {});
 
 }  // namespace skep::cli
