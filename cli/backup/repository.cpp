@@ -26,6 +26,7 @@ namespace {
 
 // A volume's snapshot without a backup is kept this long, because its run may still be going.
 constexpr std::chrono::days kOrphanAge{2};
+constexpr std::chrono::hours kClockSkewMax{3};  // between the managers that write and read a backup
 
 Result<Json> query_restic(const Restic& restic, Restic::Words words) {
   words.insert(words.begin(), {"--no-lock", "--json"});
@@ -87,6 +88,10 @@ Result<Json> list_backups(const Restic& restic) {
   SKEP_TRY_ASSIGN(const Json found, query_restic(restic, {"snapshots", "--tag", "skep-backup"}));
   std::vector<Json> snapshots(found.begin(), found.end());
   std::ranges::stable_sort(snapshots, {}, &snapshot_time);
+  // A backup that a wrong clock has dated in the future must not pass for the newest.
+  const model::WallTime future = now() + kClockSkewMax;
+  std::ranges::stable_partition(snapshots,
+                                [&](const Json& one) { return snapshot_time(one) > future; });
   Json backups = Json::array();
   for (const Json& one : snapshots) {
     const auto number = [&](const char* prefix) {
@@ -129,14 +134,29 @@ Status check_backups(const Restic& restic) {
 
 Status prune_backups(const BackupJob& job) {
   const std::string host = "--host=" + text_at(job.request, "/Cluster");
-  Strings words = {"forget", "--dry-run", host, "--tag=skep-backup,complete", "--group-by=host"};
-  for (const std::string& rule : model::split(text_at(job.request, "/Keep"), ','))
-    words.push_back("--keep-" + rule);
-  SKEP_TRY_ASSIGN(const Json groups, query_restic(job.restic, words));
-  if (groups.size() != 1 || array_at(groups.front(), "/remove").empty()) return {};
+  const auto ask_policy = [&](int64_t extra) -> Result<Json> {
+    Strings query = {"forget", "--dry-run", host, "--tag=skep-backup,complete", "--group-by=host"};
+    for (const std::string& rule : model::split(text_at(job.request, "/Keep"), ',')) {
+      const Strings parts = model::split(rule, '=');  // skepd has checked it
+      const int64_t count = model::parse_number<int64_t>(parts.at(1)).value() + extra;
+      query.push_back("--keep-" + parts[0] + "=" + std::to_string(count));
+    }
+    SKEP_TRY_ASSIGN(const Json groups, query_restic(job.restic, query));
+    return groups.empty() ? Json::object() : groups.front();
+  };
+  SKEP_TRY_ASSIGN(Json verdict, ask_policy(0));
+  if (array_at(verdict, "/remove").empty()) return {};
   job_progress("Deleting old backups");
   SKEP_TRY_ASSIGN(const Json snapshots, query_restic(job.restic, {"snapshots", host}));
-  words = expired_snapshots(snapshots, groups.front());
+  // restic counts from the latest date, so backups from the future would displace the real ones.
+  const int64_t ahead = std::count_if(snapshots.begin(), snapshots.end(), [](const Json& one) {
+    return has_tag(one, "complete") && snapshot_time(one) > now();
+  });
+  if (ahead > 0) {
+    SKEP_TRY_ASSIGN(verdict, ask_policy(ahead));
+  }
+  Strings words = expired_snapshots(snapshots, verdict);
+  if (words.empty()) return {};
   words.insert(words.begin(), {"forget", "--prune"});
   SKEP_TRY(job.restic.run(words));
   return {};

@@ -176,6 +176,15 @@ def test_a_shared_repository_keeps_foreign_snapshots_and_live_locks():
 
 
 @pytest.mark.endurance
+@after(test_restic_alone_reads_a_volume_back)
+def test_a_backup_from_the_future_neither_displaces_nor_hides_the_newest():
+    run(*RESTIC, "backup", "--stdin", "--host", node1.get("/swarm")["ID"], "--tag=skep-backup,complete",
+        "--time=2200-01-01 00:00:00", input="x")
+    made = node1.skep("backup run").split()[1]
+    assert node1.skep("backup ls -q").split()[1:] == [made]
+
+
+@pytest.mark.endurance
 @after(test_a_label_chooses_the_volume_of_a_running_service)
 def test_a_full_or_absent_repository_is_one_sentence():
     label("pause")
