@@ -36,7 +36,8 @@ constexpr size_t kJobResultBytesMax = 4 << 20;
 constexpr size_t kBackupFailureBytesMax = 1000;
 constexpr std::chrono::milliseconds kJobLookPeriod{50};
 constexpr std::chrono::seconds kBackupLookPeriod{1};
-constexpr int kOutcomeTriesMax = 30;  // a second apart, which outlasts an election
+constexpr std::chrono::seconds kBackupIdlePeriod{15};  // on a worker, or while backups are off
+constexpr int kOutcomeTriesMax = 30;                   // a second apart, which outlasts an election
 
 // The text at `key`; empty if there is none.
 std::string job_text(const nlohmann::json& json, const char* key) {
@@ -259,11 +260,11 @@ Result<List> select_backup_targets(const store::View& store, const Request&) {
 }  // namespace
 
 asio::awaitable<void> make_scheduled_backups(Context& context) {
-  for (;;) {
-    co_await async::sleep_for(kBackupLookPeriod);
+  for (bool is_on = true;;) {
+    co_await async::sleep_for(is_on ? kBackupLookPeriod : kBackupIdlePeriod);
     const store::View* store = context.control.store();
-    if (!store || !store->cluster() || store->cluster()->backups.location.empty()) continue;
-    if (!context.backup_turn.expired() || !context.control.leader()) continue;
+    is_on = store && store->cluster() && !store->cluster()->backups.location.empty();
+    if (!is_on || !context.backup_turn.expired() || !context.control.leader()) continue;
     const backup::Observer observer{context.control.membership().node, context.control.leader(),
                                     context.options.now(), &base::find_time_zone};
     const model::Backups next = backup::advance(*store, observer);
