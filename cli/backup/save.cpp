@@ -97,7 +97,9 @@ Status run_in_task(const Daemon& daemon, const std::string& task, const std::str
   if (!code.is_number()) return fail(ErrorKind::unavailable, "the connection to its command broke");
   if (code == 0) return {};
   // The output may hold secrets, so it isn't part of the failure, which every role can read.
-  job_says(std::string(stripped(output)));
+  for (const std::string& line : model::split(output, '\n')) {
+    if (!line.empty()) job_says(line);
+  }
   return fail(ErrorKind::unavailable, "its command exited with " + compact(code));
 }
 
