@@ -100,6 +100,10 @@ void add_image_push(const Command& group, const Daemon& daemon) {
     if (options.input && options.from) {
       return fail(ErrorKind::invalid, "--input and --from exclude each other");
     }
+    if (arguments[0].ends_with(".tar") && ::access(arguments[0].c_str(), F_OK) == 0) {
+      return fail(ErrorKind::invalid,
+                  "to push a file, run `skep image push --input " + arguments[0] + " NAME[:TAG]`");
+    }
     SKEP_TRY(model::parse_image_reference(arguments[0]));
     const std::string name = model::familiar_image_name(model::full_image_name(arguments[0]));
     SKEP_TRY_ASSIGN(const Json pushed, push_to_managers(daemon, options, name));

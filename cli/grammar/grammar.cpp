@@ -316,9 +316,12 @@ int report_unknown_command(const CommandRecord& group, const std::string& argume
   if (std::ranges::count(group.left_to_docker, argument) != 0) {
     std::fprintf(
         stderr,
-        "skep has no such command: use `docker%s %s`, with DOCKER_HOST set to skepd's socket\n",
+        "skep has no such command: use `docker%s %s`, with the same context or DOCKER_HOST\n",
         group.path.substr(std::min(group.path.find(' '), group.path.size())).c_str(),
         argument.c_str());
+    if (argument == "load" || argument == "compose")
+      std::fprintf(stderr, "That works on one node. For the whole cluster, use `skep %s`.\n",
+                   argument == "load" ? "image push --input FILE NAME" : "stack deploy");
     return kExitFailure;
   }
   std::string sentence = "skep: unknown command: " + group.path + " " + argument;
