@@ -132,7 +132,10 @@ class Addition {
       facts.emplace_back(machine.facts()).dialled = dialled_address(machine.target());
     SKEP_TRY_ASSIGN(plan_, plan_entries(facts, cluster_, options_.choices));
     if (std::chrono::abs(facts.front().clock_ahead) > kClockSkewMax)
-      say("WARNING: the machines' clocks differ from this computer's: see `timedatectl`", stderr);
+      say(fmt::format("WARNING: the machines' clocks differ from this computer's by {} s, so lists "
+                      "will show wrong ages: see `timedatectl`",
+                      std::chrono::abs(facts.front().clock_ahead).count()),
+          stderr);
     return {};
   }
 

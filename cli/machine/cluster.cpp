@@ -23,7 +23,17 @@ Result<Nodes> read_nodes(const Daemon& manager) {
 }
 
 Result<Node> read_node(const Daemon& manager, const std::string& name) {
-  return manager.get("/nodes/" + url_escape(name)).map(parse_node);
+  Result<Node> named = manager.get("/nodes/" + url_escape(name)).map(parse_node);
+  const Result<SshTarget> asked = SshTarget::parse(name);
+  if (named || named.error().kind != ErrorKind::not_found || !asked) return named;
+  // The user may name a machine as they did for `skep machine add`.
+  SKEP_TRY_ASSIGN(const Nodes nodes, read_nodes(manager));
+  for (const Node& node : nodes) {
+    const Result<SshTarget> target = SshTarget::parse(node.ssh_target);
+    if (target && target->url() == asked->url())
+      return fail(ErrorKind::not_found, name + " is the node " + node.name + "; use that name");
+  }
+  return named;
 }
 
 Result<Json> read_tasks(const Daemon& manager, const Node& node) {
