@@ -32,15 +32,16 @@ def test_the_guide_is_followed(ca, tmp_path):
     for name in "shop.example.com", "example.com":
         point(name, node2.address)
     (tmp_path / "root.pem").write_text(ca.root)
-    (tmp_path / ".curlrc").write_text(f'connect-to "::{node3.address}:"\ncacert root.pem\n')
     self_signed(tmp_path / "wildcard", "DNS:*.example.com")
-    environment = {"PATH": f"{BIN}:{os.environ['PATH']}", "DOCKER_HOST": node3.host, "HOME": tmp_path}
+    environment = {"PATH": f"{BIN}:{os.environ['PATH']}", "DOCKER_HOST": node3.host, "HOME": tmp_path,
+                   "SKEP_PLAYGROUND_DIR": node3.folder.parent}
     with pages.Shell(*FROM_OUTSIDE, cwd=tmp_path, env=environment) as shell:
         def follow(*headings):
             for heading in headings:
                 shell.follow(pages.read("guides/https.md", heading), {"--agree-tos": f"--agree-tos {ca.flags}"})
-        follow("Set the account", "Label the service", "Add names and paths", "Find out why a name has no certificate")
-        follow("Serve a private name", "Use your own certificate")
+        follow("Serve a private name")
+        (tmp_path / ".curlrc").write_text(f'connect-to "::{node3.address}:"\ncacert root.pem\n')
+        follow("Serve a public name", "Add names and paths", "Find out why a name doesn't work", "Use your own certificate")
     assert ca.orders() == len(ca.issued()) == 2
     node1.skep("stack rm shop")
 
