@@ -2,7 +2,11 @@
 
 SPDX-License-Identifier: Apache-2.0
 """
-from harness import HTTPD, curl, eventually
+import json
+
+import pytest
+
+from harness import HTTPD, Matching, curl, eventually
 from sites import PROXY, Sites
 
 
@@ -20,3 +24,20 @@ def test_one_proxy_serves_the_labelled_services_and_leaves_with_them(node):
     node.skep("network rm one two")
     assert node.get("/services") == node.get("/configs") == []
     eventually(lambda: curl(node.address, fails="Failed to connect"))
+
+
+@pytest.mark.endurance
+def test_a_deploy_ends_with_its_urls_and_reports_a_wrong_port(node):
+    def deploy(label):
+        """Returns the last line. The health check passes whatever the port is."""
+        web = {"image": HTTPD, "labels": {"skep.https": label}, "healthcheck": {"test": "true", "interval": "1s"}}
+        return node.skep("stack deploy -c - shop", input=json.dumps({"services": {"web": web}})).splitlines()[-1]
+
+    Sites()
+    assert deploy("shop.test:81") == Matching("^https://shop.test needs attention: a task of shop_web doesn't listen on port 81,")
+    assert deploy("shop.test:80/who") == "https://shop.test/who has a valid certificate."
+    assert deploy("shop.test:80,www.shop.test:82") == Matching("^https://www.shop.test needs attention: .* port 82,")
+    assert node.skep("status", check=False) == Matching("^https +warning +www.shop.test .* port 82,")
+    [task] = node.tasks("shop_web")
+    node.exec(task["Status"]["ContainerStatus"]["ContainerID"], "busybox httpd -p 82")
+    eventually(lambda: "listen" not in node.skep("https ls"))
