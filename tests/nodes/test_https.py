@@ -16,6 +16,7 @@ def test_one_proxy_serves_the_labelled_services_and_leaves_with_them(node):
     for name in "one", "two":
         node.skep("network create -d overlay", name)
         node.skep(f"service create -d --name {name} --network {name} --label skep.https={name}.test", HTTPD)
+        assert "no entry node" not in node.skep("status", check=False)
         sites.wait_for(f"{name}.test", "/who")
     assert sites.get("one.test", "/who") != sites.get("two.test", "/who")
     assert len(node.tasks(PROXY)) == 1
