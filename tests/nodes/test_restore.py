@@ -15,7 +15,7 @@ import pytest
 import harness
 import images
 from acme import OUTSIDE, Pebble, point
-from harness import (FROM_OUTSIDE, HTTPD, SKEP, TREE, Cluster, Matching, Node, after, background, curl, eventually, needs, node1,
+from harness import (CEPH, FROM_OUTSIDE, HTTPD, SKEP, TREE, Cluster, Matching, Node, after, background, curl, eventually, needs, node1,
                      node2, node3, playground, run)
 from sites import Sites
 
@@ -119,7 +119,7 @@ def test_a_busy_cluster_is_saved_by_its_schedule_and_then_lost(bucket, before, t
     node1.configure("api", 'listen = "0.0.0.0:2376"')
     node1.restart()
     eventually(lambda: node1.skep("user add ann --role read -o", tmp_path / "ann.tar"))
-    run("tar", "-xf", tmp_path / "ann.tar", "-C", bucket.folder)
+    run("tar", "-xf", tmp_path / "ann.tar", "-C", bucket.folder, "--strip-components", 2, "tls/docker")
     images.push("postgres", "postgres:1")
     push("postgres:1", "team/postgres:1")
     push(HTTPD, "team/web:1")
@@ -166,7 +166,7 @@ def test_restic_reads_the_data_without_skep(bucket):
 def test_bad_input_and_a_dry_run_change_nothing(bucket, new, tmp_path):
     (tmp_path / "wrong").write_text("wrong")
     new.skep("backup restore --all " + bucket.flags.replace(f"{bucket.folder}/password", f"{tmp_path}/wrong"), fails="password")
-    new.skep("backup restore --all " + bucket.flags.replace("/backups", "/absent"), fails="(?i)repository")
+    new.skep("backup restore --all " + bucket.flags.replace("/backups", "/absent"), fails="bucket does not exist")
     restore(new, bucket, "", fails="give one of --all")
     restore(new, bucket, "--stack nothing", fails="no backup has a stack nothing")
     restore(new, bucket, "--volume nothing", fails="no backup has a volume nothing")
@@ -222,3 +222,27 @@ def test_data_is_overwritten_only_with_a_flag(bucket, new):
     new.skep("backup restore --stack shop", fails="has data; add --replace")
     new.skep("backup restore --stack shop --replace", timeout_s=300)
     eventually(lambda: new.exec("shop_web.1", "cat /uploads/picture"), "bird")
+
+
+@needs(*CEPH)
+def test_a_cluster_volume_and_the_volumes_of_a_global_service_come_back(new_cluster, tmp_path):
+    new_cluster(2, "--ceph")
+    create = "volume create --driver rbd --required-bytes 64M disk"
+    node1.skep(create)
+    for flags in "db --mount type=cluster,source=disk,target=/data", "each --mode global --mount source=own,target=/data":
+        node1.skep(f"service create --stop-signal KILL --label skep.backup=pause --name {flags}", HTTPD)
+    node1.exec("db.1", "echo rows >/data/file")
+    for node in node1, node2:
+        node.exec(node.container("each"), f"echo {node.name} >/data/file")
+    node1.skep(f"backup init {tmp_path}/repository --password-file -", input="a password\n")
+    node1.skep("backup run")
+    node1.skep("service rm db each")
+    for node, volume in (node1, "disk"), (node1, "own"), (node2, "own"):
+        eventually(lambda: node.skep("volume rm", volume))
+    eventually(lambda: node1.skep("volume ls --cluster -q"), "")
+    node1.skep("backup restore --all", fails="Not restored: cluster volume disk and its services")
+    for node in node1, node2:
+        assert node.exec(node.container("each"), "cat /data/file") == node.name
+    node1.skep(create)
+    node1.skep("backup restore --all")
+    eventually(lambda: node1.exec("db.1", "cat /data/file"), "rows")
