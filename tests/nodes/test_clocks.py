@@ -158,3 +158,17 @@ def test_wrong_clocks_at_init_and_join_leave_no_mark(with_clocks, clocks):
     wait_until_renewed(cluster, 0)
     root = cluster[1].folder / "data/pki/root.crt"
     run("openssl", "verify", "-CAfile", root, root)
+
+
+def test_an_idle_leader_runs_a_scheduled_job_once_after_a_jump_and_once_after_an_outage(with_clocks):
+    manager, = with_clocks(0)
+    hour = (time.gmtime().tm_hour + 12) % 24
+    manager.skep("service create --name nightly --mode replicated-job --label", f"skep.schedule=0 {hour} * * *", BUSYBOX, "true")
+    set_clock(manager, 3)
+    eventually(lambda: len(manager.tasks("nightly", "complete")), 1)
+    restart([manager], 6)
+    eventually(lambda: len(manager.tasks("nightly", "complete")), 2)
+    set_clock(manager, 0)
+    eventually(lambda: "nightly may repeat a run" in manager.skep("status", check=False))
+    assert re.search(r"in 1[12] hours", manager.skep("service ls"))
+    assert len(manager.tasks("nightly")) == 2

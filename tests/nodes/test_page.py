@@ -209,6 +209,16 @@ def test_an_image_is_changed_and_rolled_back(page):
     page.sees("rolled back service web")
 
 
+def test_a_scheduled_job_shows_its_runs_and_runs_now(page):
+    create("yearly", "--mode replicated-job -l 'skep.schedule=7 3 29 2 *'", "false")
+    page.go("services/yearly")
+    page.sees("never run, next in", ".heading")
+    page.click("Run now")
+    confirm(page, "Run now")
+    page.sees("last run just now (failed)", ".heading")
+    node1.skep("service rm yearly")
+
+
 def test_deploy_scales_restarts_and_removes_but_overwrites_no_other_change(page):
     create("mine", "", "sleep 999")
     page.log_in(link("--role", "deploy"))
