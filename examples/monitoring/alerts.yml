@@ -46,6 +46,12 @@ groups:
         annotations:
           summary: "Tasks of {{ $labels.service }} fail again and again. See `skep service logs`."
 
+      - alert: SkepJobFailed
+        expr: max without (instance) (skep_job_failed) == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "The last run of {{ $labels.service }} failed. See `skep service logs`."
+
       - alert: SkepUpdatePaused
         expr: max without (instance) (skep_service_update{state=~"paused|rollback_paused"})
         for: 1m

@@ -131,7 +131,9 @@ def test_each_query_of_the_dashboard_returns_data():
 
 @after(test_each_query_of_the_dashboard_returns_data)
 def test_services_break():
-    with fires(ServiceBelowCount="nowhere", TasksKeepFailing="greedy", OutOfMemory="greedy", UpdatePaused="web"):
+    with fires(ServiceBelowCount="nowhere", TasksKeepFailing="greedy", OutOfMemory="greedy", UpdatePaused="web", JobFailed="nightly"):
+        node1.skep("service create --name nightly --mode replicated-job -l skep.schedule=@daily busybox:1.28.3 false")
+        node1.skep("service run -d nightly")
         create("nowhere", "--constraint node.labels.no==such")
         node1.skep("service create -d --name greedy --limit-memory 16m --restart-delay 3s busybox:1.28.3 "
                    "dd if=/dev/zero of=/dev/null bs=1G")
