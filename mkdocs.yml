@@ -42,6 +42,7 @@ nav:
       - guides/why-does-it-fail.md
       - guides/database.md
       - guides/placement-groups.md
+      - guides/schedule.md
       - guides/recipes.md
       - guides/machines.md
       - guides/install.md
