@@ -221,7 +221,7 @@ class BackupRun {
   Status release_holds() {
     Status all;
     for (const VolumeSite& site : std::exchange(paused_, {})) {
-      if (const auto one = site.daemon.post(site.path("release?users=refuse")); !one)
+      if (const auto one = site.daemon.post(site.path("resume?users=refuse")); !one)
         all = fail(one.error());
     }
     for (const VolumeLease& lease : std::exchange(leases_, {})) {

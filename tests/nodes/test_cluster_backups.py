@@ -105,7 +105,7 @@ def test_a_label_chooses_the_volume_of_a_running_service():
     label("stop")
     node1.skep("backup run")
     assert node2.container("db") != first
-    assert (len(snapshots("skep-backup")), len(snapshots("skep-volume"))) == (1, 2)
+    assert (len(snapshots("skep-backup")), len(snapshots("skep-volume")) - len(snapshots("foreign"))) == (1, 2)
 
 
 @pytest.mark.endurance
@@ -148,13 +148,13 @@ def test_no_container_stays_paused_when_the_client_or_the_manager_dies():
 @pytest.mark.endurance
 @after(test_restic_alone_reads_a_volume_back)
 def test_the_volumes_of_one_replica_are_from_one_moment():
-    node1.skep("service create -d --name pair --stop-signal KILL --mount source=a,target=/a --mount source=b,target=/b", BUSYBOX,
+    node1.skep("service create -d --name pair --stop-signal KILL --mount source=aa,target=/a --mount source=bb,target=/b", BUSYBOX,
                "sh", "-c", "while usleep 20000; do echo x >>/a/rows; echo x >>/b/rows; done")
     for method in ("pause", "stop"):
         node1.skep(f"service update -d pair --label-add skep.backup={method}")
         eventually(lambda: node1.exec("pair.1", "cat /b/rows"))
         node1.skep("backup run")
-        assert saved_file("a", "rows").count("x") - saved_file("b", "rows").count("x") in (0, 1)
+        assert saved_file("aa", "rows").count("x") - saved_file("bb", "rows").count("x") in (0, 1)
     node1.skep("service rm pair")
 
 

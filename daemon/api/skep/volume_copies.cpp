@@ -4,7 +4,7 @@
 //   POST /measure?users=         like /backup, but only counts the bytes and files
 //   POST /restore?users=&lease=&replace=&move=&like=&bytes=&files=&filled-from=   extracts the body
 //   POST /check                  runs only the initial checks of /restore, with the same query
-//   POST /release?users=refuse   resumes the containers that /backup?hold=1 has left paused
+//   POST /resume?users=refuse    resumes the containers that /backup?hold=1 has left paused
 //   POST /spare, DELETE /spare   marks or unmarks the volume as an old copy left by a move
 //
 // `users` says what to do about containers that mount the volume. `lease` is a volume lease's id.
@@ -111,7 +111,7 @@ const Routes kVolumeCopyRoutes = {
     {"POST", "/skep/v1/volumes/{name}/restore", &write_volume<CopyAction::restore>, Role::admin,
      Fresh::no, kStreamedBody},
     {"POST", "/skep/v1/volumes/{name}/check", &write_volume<CopyAction::check>, Role::admin},
-    {"POST", "/skep/v1/volumes/{name}/release", &write_volume<CopyAction::release>, Role::admin},
+    {"POST", "/skep/v1/volumes/{name}/resume", &write_volume<CopyAction::release>, Role::admin},
     {"POST", "/skep/v1/volumes/{name}/spare", &mark_spare, Role::admin},
     {"DELETE", "/skep/v1/volumes/{name}/spare", &mark_spare, Role::admin},
 };
