@@ -41,6 +41,7 @@ def back_up_after_writing(percents):
 
 
 (volume / "file").touch()
+print("an empty volume: tar | restic {:.2f} s, skep {:.2f} s".format(*back_up_after_writing([])))
 by_hand, by_skep, first = back_up_after_writing(range(100))
 print(f"first backup of {options.megabytes} MB: tar | restic {by_hand:.2f} s, skep {by_skep:.2f} s", flush=True)
 *seconds, stored = zip(*(back_up_after_writing([random.randrange(100)]) for _ in range(options.rounds)))
