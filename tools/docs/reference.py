@@ -173,7 +173,7 @@ def compose_keys():
 
 # The functions add_NAME_metrics() of families.cpp, under their headings.
 METRIC_SECTIONS = {"Every node": "daemon health driver traffic", "Every manager": "manager",
-                   "Only the leader": "member service cluster", "Containers": "usage"}
+                   "Only the leader": "member service cluster backup", "Containers": "usage"}
 
 
 def metric_rows(function):
