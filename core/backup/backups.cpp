@@ -29,6 +29,11 @@ void ask_for(Target& target, const std::string& method) {
     target.method = method;
 }
 
+bool asks_for_backup(const model::ServiceSpec& spec) {
+  const auto label = spec.labels.find(std::string(model::kBackupLabel));
+  return label != spec.labels.end() && label->second != "off";
+}
+
 // Adds the data of `task`, whose service now has `spec`. If `only` is given, adds only that volume.
 void add_targets(Targets& all, const store::View& view, const model::Task& task,
                  const model::ServiceSpec& spec, const std::string& only = "") {
@@ -54,7 +59,12 @@ void add_targets(Targets& all, const store::View& view, const model::Task& task,
       target.commands[task.id] = label.substr(model::kBackupCommandPrefix.size());
   };
   const store::Row<model::Node> node = view.node(task.node);
+  // data_binds() has only the binds that tie a task to its node, but no other is saved either.
+  const bool wants_backups = asks_for_backup(spec) || !view.cluster()->backups.location.empty();
   for (const model::Mount& mount : spec.task.container.mounts) {
+    if (mount.type == model::MountType::bind && !mount.read_only && wants_backups &&
+        model::is_data_path(mount.source))
+      add(mount.source, /*may_be_local=*/true, "");
     if (!mount.is_volume() || mount.source.starts_with("group:")) continue;
     add(model::mount_text(mount.source, task, spec, node.get()), model::may_be_local(mount),
         mount.volume ? model::label_value(mount.volume->labels, model::kBackupLabel) : "");
@@ -119,13 +129,24 @@ std::vector<Target> targets(const store::View& view) {
 std::set<std::string> uncovered(const store::View& view) {
   const model::Backups& backups = view.cluster()->backups;
   const std::set<std::string> labelled(backups.labelled.begin(), backups.labelled.end());
-  std::set<std::string> names;
+  std::set<std::string> names, with_data;
   for (const Target& target : targets(view)) {
+    with_data.insert(target.services.begin(), target.services.end());
     if (target.method == "off") continue;
     const bool is_chosen = !target.method.empty() || labelled.contains(target.name);
     if (backups.location.empty() ? is_chosen : !is_chosen || model::names_a_bind(target.name))
       names.insert(target.name);
   }
+  // The label saves nothing if the data is in the container, or in a volume that ends with it.
+  const auto is_named = [](const model::Mount& one) {
+    return one.is_volume() && !one.source.empty();
+  };
+  view.each_service([&](const store::Row<model::Service>& service) {
+    const store::Row<model::ServiceSpec> spec = view.spec_of(*service);
+    if (asks_for_backup(*spec) && !with_data.contains(service->name) &&
+        std::ranges::none_of(spec->task.container.mounts, is_named))
+      names.insert("service " + service->name + " (it has no named volume)");
+  });
   return names;
 }
 

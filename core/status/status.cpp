@@ -299,7 +299,8 @@ class Assessment {
                (uncovered.size() > 1 ? fmt::format(" and {} more", uncovered.size() - 1) : ""),
            state.location.empty()
                ? "the label skep.backup has no effect until you run `skep backup init`"
-               : "`skep backup volumes` lists the data; give its service the label "
+               : "`skep backup volumes` lists the data; keep it in a named volume and give its "
+                 "service the label "
                  "skep.backup=pause, or skep.backup=off if it needs no backup");
     }
     if (state.location.empty())

@@ -90,6 +90,21 @@ TEST_CASE_METHOD(BackupWorld, "a mount's backup label beats the service's, on ea
   CHECK(problems().empty());
 }
 
+TEST_CASE_METHOD(BackupWorld, "a backup label that saves nothing is a problem") {
+  model::ServiceSpec wanted = database("pause");
+  SECTION("a bind mount") {
+    wanted.task.container.mounts = {{model::MountType::bind, "/srv/db", "/data"},
+                                    {model::MountType::bind, "/run/db.sock", "/db.sock"}};
+    start(wanted);
+    CHECK(problems() == "no backup covers /srv/db;");
+  }
+  SECTION("only the image's volume") {
+    wanted.task.container.mounts.clear();
+    start(wanted);
+    CHECK(problems() == "no backup covers service db (it has no named volume);");
+  }
+}
+
 TEST_CASE("a retention that could keep no backup is refused") {
   for (const char* keep : {"", "daily", "daily=0", "daily=-1", "tag=1", "last=1,", "=1"})
     CHECK_FALSE(backup::validate({.location = "/backups", .keep = keep}));
