@@ -183,7 +183,10 @@ asio::awaitable<Result<storage::NamelessFile>> Recovery::save_snapshot(
     made->emplace(std::move(file));
     return {};
   };
-  std::function<Status()> save = [save_in, folder = data_dir_] {
+  // With autolock, the cluster's keys must not reach the disk unencrypted, even in a deleted file.
+  const store::Row<model::Cluster> cluster = manager_.store()->cluster();
+  const bool in_memory = !passphrase && cluster && cluster->spec.auto_lock_managers;
+  std::function<Status()> save = [save_in, folder = in_memory ? "/dev/shm" : data_dir_] {
     const Status saved = save_in(folder);
     // On a full disk the archive is kept in memory until the client has read it.
     return !saved && saved.error().kind == ErrorKind::exhausted ? save_in("/dev/shm") : saved;

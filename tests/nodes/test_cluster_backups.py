@@ -3,6 +3,7 @@
 SPDX-License-Identifier: Apache-2.0
 """
 import contextlib
+import ctypes
 import json
 import os
 import signal
@@ -85,6 +86,19 @@ def test_restic_alone_reads_a_volume_back(tmp_path):
     assert described(tmp_path) == described(path_of("loose", 3))
     assert PASSWORD not in node1.log.read_text() + node1.skep("backup inspect") + node1.api.text("/swarm")
     assert os.listdir(node1.folder / "data/backup") == []
+
+
+@pytest.mark.endurance
+@after(test_restic_alone_reads_a_volume_back)
+def test_with_autolock_the_plain_state_reaches_no_disk():
+    node1.skep("swarm update --autolock")
+    libc, in_modify = ctypes.CDLL(None), 2
+    with open(libc.inotify_init1(os.O_NONBLOCK), "rb") as events:
+        assert libc.inotify_add_watch(events.fileno(), bytes(node1.folder / "data"), in_modify) > 0
+        node1.skep("backup run")
+        written = events.read() or b""
+    node1.skep("swarm update --autolock=false")
+    assert b"#" not in written  # Linux calls a nameless file #INODE
 
 
 @pytest.mark.endurance
