@@ -31,6 +31,10 @@ constexpr char kProgressMark = '~';  // begins a line of job_progress()
 constexpr std::chrono::minutes kScheduledLockWait{35};
 
 Result<Json> open_or_create_repository(const BackupJob& job) {
+  // A repository in the job's own folder, which is in memory, would vanish at once.
+  const std::string own = text_at(job.request, "/Folder");
+  if ((text_at(job.request, "/Repository/Location") + "/").starts_with(own + "/"))
+    return fail(ErrorKind::invalid, "skepd uses " + own + " itself; choose another folder");
   const Status reached = job.restic.reach();
   if (!reached && reached.error().kind != ErrorKind::unavailable) return fail(reached.error());
   if (!reached) SKEP_TRY(job.restic.run({"init"}));  // which never replaces a repository

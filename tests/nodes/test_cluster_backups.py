@@ -69,6 +69,7 @@ def stalled_run():
 def test_bad_settings_create_no_repository():
     node1.skep("backup run", fails="first run `skep backup init`")
     init("relative/folder", fails="name a repository as")
+    init(node1.folder / "data/backup", fails="choose another folder")
     init(REPOSITORY, password="", fails="isn't empty")
     init(REPOSITORY, "--schedule", "0 3 30 2 *", fails="never")
     init(REPOSITORY, "--schedule", "@daily Mars/Olympus", fails="Mars/Olympus")
