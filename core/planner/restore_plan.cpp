@@ -321,6 +321,10 @@ class RestorePlanner {
             "{} has no backup; to start with what {} has there, or with nothing, "
             "add --allow-empty",
             data.volume, host(*node));
+      } else if (node->id == current(data).node) {
+        note(fmt::format(
+            "{} has no backup, so service {} starts with what {} has there, if anything",
+            data.volume, spec.name, host(*node)));
       }
       if (data.id && !fits(*node, spec) &&
           view_.first<Node>([&](const Node& other) { return fits(other, spec); })) {

@@ -74,6 +74,14 @@ TEST_CASE_METHOD(TwoClusters, "a restore leaves out a service whose data has no 
   CHECK(plan(fresh).value().stacks.size() == 1);
 }
 
+TEST_CASE_METHOD(TwoClusters, "a restore on the same nodes names the data that has no backup") {
+  run("db", {"data", "wal"});
+  wish.volumes.pop_back();
+  store::Draft later(old.store());
+  REQUIRE(requests::remove_service(later, later.service_by_name("db")->id));
+  CHECK_THAT(plan(later).value().notes.at(0), Catch::StartsWith("wal has no backup, so"));
+}
+
 TEST_CASE_METHOD(TwoClusters, "a restore never puts two volumes of one name on one node") {
   wish.volumes = {{"data", old.node(0), "node1"}, {"data", old.node(1), "node2"}};
   CHECK(plan(fresh).value().volumes.size() == 2);
