@@ -84,6 +84,10 @@ Result<ChosenBackup> choose_backup(const BackupJob& job) {
     SKEP_TRY_ASSIGN(backup.plan, plan);
     return backup;
   }
+  SKEP_TRY_ASSIGN(const Json all, list_backups(job.restic));
+  if (all.size() > ids.size())
+    plan.error().message += fmt::format(
+        " among the {} searched; choose another from `skep backup ls` with --backup", ids.size());
   return fail(plan.error());
 }
 

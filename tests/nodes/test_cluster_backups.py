@@ -197,6 +197,7 @@ def test_a_backup_from_the_future_neither_displaces_nor_hides_the_newest():
         "--time=2200-01-01 00:00:00", input="x")
     made = node1.skep("backup run").split()[1]
     assert node1.skep("backup ls -q").split()[1:] == [made]
+    node1.skep("backup restore --stack gone --backup", made, fails="among the 1 searched; choose another")
 
 
 @pytest.mark.endurance
