@@ -61,8 +61,10 @@ class Bucket(contextlib.ExitStack):
     def serve(self, address):
         self.url = f"s3:http://{address}:8333/backups"
         self.flags = f"{self.url} --password-file {self.folder}/password --env-file {self.folder}/keys"
+        # SeaweedFS has sockets with fixed names in /tmp. `ip netns exec` makes this mount private.
+        own_tmp = "sh", "-c", 'exec 3<"$0" && mount --bind . /tmp && exec /dev/fd/3 "$@"'
         self.server = self.enter_context(background(
-            *FROM_OUTSIDE, WEED, "server", "-s3", f"-dir={self.folder}", "-ip=127.0.0.1", f"-s3.ip.bind={address}",
+            *FROM_OUTSIDE, *own_tmp, WEED, "server", "-s3", "-dir=/tmp", "-ip=127.0.0.1", f"-s3.ip.bind={address}",
             "-master.volumeSizeLimitMB=512", "-volume.max=100", "-volume.minFreeSpace=0", "-master.telemetry=false",
             errors=self.folder / "log", cwd=self.folder, env={"PATH": os.environ["PATH"], **KEYS}, start_new_session=True))
         eventually(lambda: curl(f"http://{address}:8333/"), Matching("AccessDenied"), within_s=120)
