@@ -69,11 +69,13 @@ struct Restic::Process {
   os::Child child;
   Descriptor errors;
 
+  os::Result<std::string> errors_so_far() const {
+    return os::read_up_to(errors.get(), kResticErrorBytesMax, "restic's errors", 0);
+  }
   // Waits for the end.
   Status finish() {
     if (child.wait() == 0) return {};
-    SKEP_TRY_ASSIGN(const std::string text,
-                    os::read_up_to(errors.get(), kResticErrorBytesMax, "restic's errors", 0));
+    SKEP_TRY_ASSIGN(const std::string text, errors_so_far());
     return fail(restic_failure(text));
   }
   // Ends the process. Requires: finish() wasn't called.
@@ -124,7 +126,13 @@ Result<Restic::Process> Restic::start(const Words& words, int input, int output)
 Status Restic::reach() const {
   SKEP_TRY_ASSIGN(Process process,
                   start({"--no-lock", "cat", "config"}, os::kNullDevice, os::kNullDevice));
-  if (process.child.wait_for(kReachTimeMax)) return process.finish();
+  for (std::chrono::seconds waited{0}; waited < kReachTimeMax; ++waited) {
+    if (process.child.wait_for(std::chrono::seconds(1))) return process.finish();
+    // restic 0.18 keeps retrying this for minutes, so `init` would never get to create the bucket.
+    SKEP_TRY_ASSIGN(const std::string errors, process.errors_so_far());
+    if (errors.find("bucket does not exist") != std::string::npos)
+      return fail(ErrorKind::unavailable, "the repository's bucket does not exist");
+  }
   process.child.kill();
   return process.finish().map_error([](const Error& error) {
     return Error{ErrorKind::deadline,
