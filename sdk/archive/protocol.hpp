@@ -22,7 +22,7 @@
 
 namespace skep::archiver {
 
-inline constexpr uint32_t kPayloadBytesMax = 128 << 10;
+inline constexpr uint32_t kPayloadBytesMax = 512 << 10;
 
 enum class Kind : uint8_t { data, progress, warning, room, staged, commit, done, failed };
 

@@ -50,7 +50,7 @@ class Compressor {
   Status compress(std::string_view bytes, ZSTD_EndDirective step);
 
   std::unique_ptr<ZSTD_CCtx, decltype(&ZSTD_freeCCtx)> zstd_{ZSTD_createCCtx(), &ZSTD_freeCCtx};
-  std::string output_ = std::string(kPayloadBytesMax, '\0');
+  std::string output_ = std::string(kPieceBytes, '\0');
 };
 
 // Receives `data` messages from skepd, and decompresses the zstd stream in them.
@@ -263,14 +263,17 @@ Status pack(const Tree& volume) {
   return output.finish(scan.digest());
 }
 
+// Sends full messages, because each costs skepd two timers, whatever its size.
 Status pack_plain(const Tree& volume) {
-  const Output output = [](std::string_view bytes) -> Status {
-    for (size_t at = 0; at < bytes.size(); at += kPayloadBytesMax)
-      SKEP_TRY(send_message({Kind::data}, bytes.substr(at, kPayloadBytesMax)));
+  std::string unsent;
+  const Output output = [&](std::string_view bytes) -> Status {
+    for (unsent += bytes; unsent.size() > kPayloadBytesMax; unsent.erase(0, kPayloadBytesMax))
+      SKEP_TRY(send_message({Kind::data}, std::string_view(unsent).substr(0, kPayloadBytesMax)));
     return {};
   };
-  return write_tar(output, Detail::exact,
-                   [&](const Sink& sink) { return Scan().run(volume, {}, sink); });
+  SKEP_TRY(write_tar(output, Detail::exact,
+                     [&](const Sink& sink) { return Scan().run(volume, {}, sink); }));
+  return send_message({Kind::data}, unsent);
 }
 
 Status verify(const Tree& staged, const Decompressor& input) {

@@ -19,11 +19,12 @@ from volume_files import new_volume
 parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
 parser.add_argument("--megabytes", type=int, default=1000)
 parser.add_argument("--rounds", type=int, default=5)
+parser.add_argument("--node", type=int, default=2, help="where the volume is; 1 leaves out the tunnel")
 options = parser.parse_args()
 print(machine())
 start_cluster(2)
 ours, theirs = node1.folder / "by-skep", node1.folder / "by-hand"
-volume = new_volume("data", 2, "--label skep.backup=pause")
+volume = new_volume("data", options.node, "--label skep.backup=pause")
 node1.skep("backup init --password-file - --schedule @yearly --keep last=1000", ours, input="secret")
 shutil.copytree(ours, theirs)
 PIPELINE = f"tar -c . | RESTIC_PASSWORD=secret restic -r {theirs} --cache-dir {theirs}-cache backup --stdin"
