@@ -5,12 +5,36 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <algorithm>
 #include <string>
 
 #include "cli/client/daemon.hpp"
+#include "cli/clock.hpp"
+#include "cli/grammar/grammar.hpp"
 #include "cli/output/progress.hpp"
 
 namespace skep::cli {
+
+inline constexpr int kInterruptedCode = 130;  // as a shell reports Ctrl-C
+
+// The flags of a command that waits for several services. It declares --dry-run itself.
+struct WaitOptions {
+  bool detach = false, quiet = false, dry_run = false;
+  std::optional<int64_t> timeout_ns;
+
+  void declare(const Command& command) {
+    command.flag("-d,--detach", detach, "Don't wait for the tasks");
+    command.flag("-q,--quiet", quiet, "Don't show the progress");
+    command.duration("--timeout", timeout_ns, "How long to wait; 0 for no limit (default 10m)");
+  }
+  // When a wait that begins now must end.
+  model::WallTime deadline() const {
+    constexpr model::Nanoseconds kDefault = std::chrono::minutes(10);
+    constexpr model::Nanoseconds kNever = std::chrono::hours(24 * 365);
+    const model::Nanoseconds limit(timeout_ns.value_or(kDefault.count()));
+    return now() + (limit.count() <= 0 ? kNever : std::min(limit, kNever));
+  }
+};
 
 struct ConvergeOptions {
   bool quiet = false;

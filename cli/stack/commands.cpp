@@ -47,25 +47,7 @@ Result<Json> stack_objects(const Daemon& daemon, const std::string& stack, const
 // A deploy loads and translates the Compose file, builds images, sends the request, and watches the
 // tasks. If it fails, the failed tasks' logs are read before the deploy is undone.
 
-constexpr model::Nanoseconds kStackTimeoutDefault = std::chrono::minutes(10);
 constexpr model::Nanoseconds kPendingNamesWaitMax = std::chrono::seconds(30);  // for a usual order
-constexpr int kInterruptedCode = 130;  // as a shell reports Ctrl-C
-
-struct WaitOptions {
-  bool detach = false, quiet = false, dry_run = false;
-  std::optional<int64_t> timeout_ns;
-
-  void declare(const Command& command) {
-    command.flag("-d,--detach", detach, "Don't wait for the tasks");
-    command.flag("-q,--quiet", quiet, "Don't show the progress");
-    command.duration("--timeout", timeout_ns, "How long to wait; 0 for no limit (default 10m)");
-  }
-  model::WallTime deadline() const {
-    constexpr model::Nanoseconds kNever = std::chrono::hours(24 * 365);
-    const model::Nanoseconds limit(timeout_ns.value_or(kStackTimeoutDefault.count()));
-    return now() + (limit.count() <= 0 ? kNever : std::min(limit, kNever));
-  }
-};
 
 struct DeployOptions {
   ProjectOptions project;
