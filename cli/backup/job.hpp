@@ -73,6 +73,7 @@ Status prune_backups(const BackupJob& job);
 // The action "run": makes one backup. Returns {"ID", "Complete", "Failure", "Labelled"}.
 Result<Json> save_backup(const BackupJob& job);
 // The action "restore". Returns the plan that it has carried out (daemon/api/skep/restores.cpp).
+// "Starting" is added: the names of the new services, and of those whose volumes were filled.
 Result<Json> restore_backup(const BackupJob& job);
 
 // Carries out the request on standard input, and returns the exit code.

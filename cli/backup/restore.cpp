@@ -14,6 +14,10 @@
 
 #include "cli/backup/job.hpp"
 #include "cli/client/volume_data.hpp"
+#include "cli/commands/task_rows.hpp"
+#include "cli/output/converge.hpp"
+#include "cli/output/terminal.hpp"
+#include "cli/stack/rollout.hpp"
 #include "cli/values.hpp"
 #include "core/base/printable.hpp"
 #include "core/rules/image_reference.hpp"
@@ -220,14 +224,66 @@ Result<Json> carry_out(const BackupJob& job, const ChosenBackup& backup,
   job_progress("Creating the services");
   SKEP_TRY_ASSIGN(Json done, merge_state(job, backup));
   for (const VolumeLease& lease : leases) SKEP_TRY(lease.end());
+  done["Starting"] = array_at(done, "/Services");
+  for (const Refill& volume : refills) {
+    for (const Json& name : array_at(volume.saved, "/Services")) done["Starting"].push_back(name);
+  }
   return done;
 }
 
+// Prints why the service `name` doesn't start, and what the user can do.
+Status explain_failed_start(const Daemon& daemon, const std::string& name) {
+  SKEP_TRY_ASSIGN(const std::string filters, task_filters({}, "service", {name}));
+  SKEP_TRY_ASSIGN(const Json tasks, daemon.get("/tasks?fold=1&filters=" + filters));
+  print_last_failures(daemon, tasks, {});
+  for (const Json& task : tasks) {
+    const Strings image = model::split(text_at(task, "/Spec/ContainerSpec/Image"), '@');
+    if (image.size() != 2 || text_at(task, "/Status/State") != "rejected") continue;
+    say(fmt::format("{0} is pinned to its image's digest. If the registry no longer has that, run "
+                    "`skep service update --image {1} {0}`, or deploy its stack again.",
+                    name, image[0]),
+        stderr);
+    break;
+  }
+  return {};
+}
+
+// Waits as a deploy does for the services `names`, except for jobs and those that don't exist.
+Result<ProgressEnd> await_restored(const Daemon& daemon, const Json& names,
+                                   const WaitOptions& wait) {
+  SKEP_TRY_ASSIGN(const std::string filters, task_filters({"_up-to-date=true"}, "service", {}));
+  const model::WallTime deadline = wait.deadline();
+  std::optional<Rollout> rollout;
+  const auto poll = [&]() -> Result<ProgressStep> {
+    const Result<Json> tasks = daemon.get("/tasks?fold=1&filters=" + filters);
+    Result<Json> services = tasks ? daemon.get("/services?status=true") : tasks;
+    if (!services && now() > deadline) return fail(services.error());
+    if (!services) return ProgressStep{{{"trying again", services.error().message, {}}}};
+    Json changes = Json::array();
+    for (Json& service : *services) {
+      service.erase("UpdateStatus");  // an earlier update's failure isn't the restore's
+      const Json& name = value_at(service, "/Spec/Name");
+      if (!service.contains("JobStatus") &&
+          std::find(names.begin(), names.end(), name) != names.end())
+        changes.push_back({{"Kind", "service"}, {"Action", "create"}, {"Name", name}});
+    }
+    if (!rollout) rollout.emplace(Rollout::Kind::deploy, changes, *tasks, deadline);
+    return rollout->step(*services, *tasks, now());
+  };
+  Result<ProgressEnd> end = show_progress(poll, {wait.quiet});
+  if (end && *end == ProgressEnd::succeeded) return end;
+  say("What was restored stays. `skep status` lists the services that aren't up.", stderr);
+  if (rollout && !rollout->culprit().empty())
+    SKEP_TRY(explain_failed_start(daemon, rollout->culprit()));
+  return end;
+}
+
 struct BackupRestoreFlags {
+  WaitOptions wait;
   RepositoryFlags repository;
   std::optional<std::string> backup, stack, volume;
   Strings substitutes;
-  bool all = false, replace = false, keep = false, allow_empty = false, dry_run = false;
+  bool all = false, replace = false, keep = false, allow_empty = false;
 };
 
 Result<int> request_restore(const Daemon& daemon, const BackupRestoreFlags& flags,
@@ -241,7 +297,7 @@ Result<int> request_restore(const Daemon& daemon, const BackupRestoreFlags& flag
   request["Backup"] = flags.backup.value_or("");
   request["Replace"] = flags.replace;
   request["KeepData"] = flags.keep;
-  request["DryRun"] = flags.dry_run;
+  request["DryRun"] = flags.wait.dry_run;
   request["Wish"]["AllowEmpty"] = flags.allow_empty;
   if (flags.stack) request["Wish"]["Stack"] = *flags.stack;
   if (flags.volume) request["Wish"]["Volume"] = *flags.volume;
@@ -254,6 +310,10 @@ Result<int> request_restore(const Daemon& daemon, const BackupRestoreFlags& flag
   SKEP_TRY_ASSIGN(const Json done, request_job(daemon, request));
   for (const Json& text : array_at(done, "/LeftOut"))
     fmt::print(stderr, "Not restored: {}.\n", model::printable(text_at(text, "")));
+  if (const Json& names = array_at(done, "/Starting"); !names.empty() && !flags.wait.detach) {
+    SKEP_TRY_ASSIGN(const ProgressEnd end, await_restored(daemon, names, flags.wait));
+    if (end == ProgressEnd::waiting) return kInterruptedCode;
+  }
   return array_at(done, "/LeftOut").empty() ? 0 : 1;
 }
 
@@ -304,7 +364,8 @@ void add_backup_restore(const Command& group, const Daemon& daemon) {
   command.flag("--allow-empty", flags.allow_empty, "Also start services whose data has no backup");
   command.list("--substitute", flags.substitutes, "list",
                "Choose the node that replaces a lost one (OLD=NEW)");
-  command.flag("--dry-run", flags.dry_run, "Only show what would be restored, and where");
+  command.flag("--dry-run", flags.wait.dry_run, "Only show what would be restored, and where");
+  flags.wait.declare(command);
   flags.repository.add_to(command);
   command.run([&](const Strings& arguments) { return request_restore(daemon, flags, arguments); });
 }
