@@ -37,6 +37,9 @@ Error restic_failure(const std::string& errors) {
   if (has("wrong password")) return {ErrorKind::denied, "the password doesn't open the repository"};
   if (has("no space left on device"))
     return {ErrorKind::exhausted, "the repository's disk or the manager's is full"};
+  if (has("config: no such file") || (has("unable to open config file") &&
+                                      (has("file does not exist") || has("key does not exist"))))
+    return {ErrorKind::unavailable, "the manager finds no repository at that location"};
   // The first line mostly has the cause, such as a message of ssh.
   std::string reason;
   for (std::string line : model::split(errors, '\n')) {

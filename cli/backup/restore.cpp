@@ -293,6 +293,10 @@ Result<int> request_restore(const Daemon& daemon, const BackupRestoreFlags& flag
     return fail(ErrorKind::invalid, "give one of --all, --stack NAME and --volume NAME");
   if (flags.replace && flags.keep)
     return fail(ErrorKind::invalid, "--replace and --keep exclude each other");
+  if (!arguments.empty() && model::is_alphanumeric(arguments[0]))
+    return fail(ErrorKind::invalid,
+                arguments[0] + " isn't a repository; if it is a backup's ID, write --backup " +
+                    arguments[0]);
   SKEP_TRY_ASSIGN(Json request, job_request("restore", flags.repository, arguments));
   request["Backup"] = flags.backup.value_or("");
   request["Replace"] = flags.replace;
@@ -331,6 +335,7 @@ Result<Json> restore_backup(const BackupJob& job) {
   std::vector<Refill> refills;
   for (const Json& target : array_at(backup.plan, "/Targets"))
     SKEP_TRY(check_refill(job, backup.index, target, refills));
+  SKEP_TRY_ASSIGN(const Json settings, job.daemon.get(kBackupsPath));
   const bool is_dry = flag_at(job.request, "/DryRun");
   const std::string verb = is_dry ? "Would restore " : "Restored ";
   Json done = backup.plan;
@@ -344,7 +349,7 @@ Result<Json> restore_backup(const BackupJob& job) {
   }
   for (const Json& one : array_at(done, "/Services"))
     job_says(verb + "service " + text_at(one, "") + ".");
-  if (!is_dry && text_at(backup.index, "/Cluster") != text_at(job.request, "/Cluster"))
+  if (!is_dry && text_at(settings, "/Repository").empty())
     job_says(
         "The backup settings aren't restored. Unless this is a drill, run `skep backup init`.");
   return done;

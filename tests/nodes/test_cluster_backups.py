@@ -75,6 +75,8 @@ def test_bad_settings_create_no_repository():
     init(REPOSITORY, "--schedule", "@daily Mars/Olympus", fails="Mars/Olympus")
     init(REPOSITORY, "--keep", "daily=0", fails="a count above 0")
     node2.skep("volume create --label skep.backup=yes wrong", fails="expected pause")
+    node1.skep("backup restore --volume data --replace eaa366b8", fails="write --backup eaa366b8")
+    node1.skep("backup ls --password-file -", REPOSITORY, input=PASSWORD + "\n", fails="finds no repository")
     assert not REPOSITORY.exists()
 
 
@@ -210,7 +212,7 @@ def test_a_full_or_absent_repository_is_one_sentence():
     node1.skep("backup run", fails="is full", timeout_s=300)
     users_become("data", 2, ["running"])
     node1.shell(f"umount {small}")
-    assert "\n" not in node1.skep("backup run", fails="no such file or directory|does not exist")
+    assert "\n" not in node1.skep("backup run", fails="finds no repository")
     assert "\n" not in init("s3:http://127.0.0.1:9/bucket", fails="connection refused|no credentials", timeout_s=300)
 
 
