@@ -4,6 +4,7 @@
 #include "cli/commands/commands.hpp"
 
 #include <nlohmann/json.hpp>
+#include <set>
 
 #include "cli/backup/job.hpp"
 #include "cli/output/listing.hpp"
@@ -39,7 +40,10 @@ void add_backup_init(const Command& group, const Daemon& daemon) {
     SKEP_TRY(request_job(daemon, request));
     SKEP_TRY_ASSIGN(const Json settings, daemon.get(kBackupsPath));
     say("The next backup starts at " + backup_time_text(text_at(settings, "/NextRun")) +
-        ". `skep backup volumes` shows what it saves.");
+        " (schedule: " + text_at(settings, "/Schedule") +
+        "). `skep backup volumes` shows what it saves.");
+    SKEP_TRY_ASSIGN(const Json survey, survey_volumes(daemon));
+    warn_of_unsaved(survey);
     if (arguments.empty()) return 0;
     say("Keep the password outside the cluster: skep never shows it, and a restore needs it.");
     if (const std::string id = text_at(settings, "/FolderNode"); !id.empty()) {
@@ -66,7 +70,11 @@ void add_backup_list(const Command& group, const Daemon& daemon) {
     SKEP_TRY_ASSIGN(const Json request, job_request("ls", repository, arguments));
     SKEP_TRY_ASSIGN(const Json backups, request_job(daemon, request));
     std::vector<Json> rows(backups.begin(), backups.end());
+    SKEP_TRY_ASSIGN(const Json info, daemon.get("/info"));
     for (Json& row : rows) {
+      const std::string cluster = text_at(row, "/Cluster");
+      row["Origin"] =
+          cluster + (cluster == text_at(info, "/Swarm/Cluster/ID") ? " (this one)" : "");
       row["Time"] = backup_time_text(text_at(row, "/Time"));
       row["State"] = flag_at(row, "/Complete") ? "complete" : "partial";
       row["Volumes"] = std::to_string(integer_at(row, "/Volumes"));
@@ -74,7 +82,7 @@ void add_backup_list(const Command& group, const Daemon& daemon) {
     }
     const std::vector<Column> columns = {{"ID", "ID"},       {"TIME", "Time"},
                                          {"STATE", "State"}, {"VOLUMES", "Volumes"},
-                                         {"SIZE", "Size"},   {"CLUSTER", "Cluster"}};
+                                         {"SIZE", "Size"},   {"CLUSTER", "Origin"}};
     SKEP_TRY(print_listing(columns, rows, listing));
     return 0;
   });
@@ -113,6 +121,19 @@ Result<Json> job_request(const char* action, const RepositoryFlags& flags,
     return fail(ErrorKind::invalid, "name the repository that these credentials are for");
   }
   return request;
+}
+
+void warn_of_unsaved(const Json& survey) {
+  std::set<std::string> lines;  // a name may be on many nodes
+  for (const Json& volume : array_at(survey, "/Volumes")) {
+    const std::string name = text_at(volume, "/Name"), method = text_at(volume, "/Method");
+    if (name.starts_with('/') && method != "off") {
+      lines.insert(name + ". It is a bind mount; use a volume instead.");
+    } else if (method.empty()) {
+      lines.insert(name + ". Give its service the label skep.backup=pause, or skep.backup=off.");
+    }
+  }
+  for (const std::string& line : lines) say("Not saved: " + line, stderr);
 }
 
 std::string backup_time_text(const std::string& time) {

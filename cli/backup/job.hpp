@@ -37,6 +37,8 @@ Result<Json> request_job(const Daemon& daemon, const Json& request);
 // Asks the manager and all nodes for the volumes that a backup should consider. Returns {"Volumes",
 // "Nodes"}, as in backup.json. A node that didn't answer has an "Error".
 Result<Json> survey_volumes(const Daemon& daemon);
+// Tells the user which volumes of that `survey` aren't saved, although no label says `off`.
+void warn_of_unsaved(const Json& survey);
 
 // Makes the request for `action`, with the repository that `arguments` names, if any.
 Result<Json> job_request(const char* action, const RepositoryFlags& flags,

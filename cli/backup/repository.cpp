@@ -159,6 +159,11 @@ Status prune_backups(const BackupJob& job) {
   if (words.empty()) return {};
   words.insert(words.begin(), {"forget", "--prune"});
   SKEP_TRY(job.restic.run(words));
+  for (const Json& one : snapshots) {
+    if (has_tag(one, "skep-backup") && std::ranges::count(words, text_at(one, "/id")) > 0)
+      job_says("Deleted the old backup " + text_at(one, "/short_id") + " of " +
+               backup_time_text(model::time_text(snapshot_time(one))) + ".");
+  }
   return {};
 }
 

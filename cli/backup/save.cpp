@@ -170,6 +170,7 @@ class BackupRun {
         note_failure("the volumes of " + text_at(node, "/Hostname"), text_at(node, "/Error"));
     }
     SKEP_TRY_ASSIGN(const std::string id, save_cluster(array_at(survey, "/Nodes")));
+    warn_of_unsaved(survey);
     return Json{{"ID", id},
                 {"Complete", failures_.empty()},
                 {"Failure", conclude(id)},
@@ -337,6 +338,7 @@ class BackupRun {
     SKEP_TRY(download_snapshot(job_.daemon, Json{{"plain", true}}, "cluster.snapshot"));
     SKEP_TRY_ASSIGN(const Json images, job_.daemon.get("/skep/v1/images"));
     SKEP_TRY_ASSIGN(Strings words, image_folders(images));
+    const size_t count = words.size();
     const Json backup = {
         {"Format", 1},        {"Cluster", cluster_}, {"Time", model::time_text(now())},
         {"Nodes", nodes},     {"Images", images},    {"Failures", failures_},
@@ -354,7 +356,8 @@ class BackupRun {
                                            failures_.empty() ? "complete" : "partial", run_,
                                            volumes_.size(), bytes)});
     SKEP_TRY_ASSIGN(const Json summary, job_.restic.save(words));
-    report("the cluster's state and its stored images", summary);
+    report(fmt::format("the cluster's state and {} stored image{}", count, count == 1 ? "" : "s"),
+           summary);
     return text_at(summary, "/snapshot_id").substr(0, 8);
   }
 

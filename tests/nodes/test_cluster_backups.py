@@ -111,6 +111,10 @@ def test_a_label_chooses_the_volume_of_a_running_service():
     serve("db", 2, "data")
     assert problems() == ["no backup covers data"]
     assert node1.skep("backup volumes") == Matching(f"data +{node2.name} +db +not saved")
+    old = node1.skep("backup ls -q")
+    assert node1.skep("backup init", stderr=subprocess.STDOUT) == Matching(r"(?s)schedule: @yearly.*Not saved: data\.")
+    assert node1.skep("backup run", stderr=subprocess.STDOUT) == Matching(f"0 stored images.*\nNot saved: data.*\nDeleted .* {old}")
+    assert node1.skep("backup ls").endswith("(this one)")
     first = node2.container("db")
     label("exec:echo rows > /data/dump")
     node1.skep("pull", BUSYBOX)
