@@ -133,9 +133,10 @@ Result<int> list_tasks(const TaskListOptions& options, const Strings& names, con
       if (stage == model::kAwaitsService || stage == model::kAwaitsPromotion)
         notes += "\nThe update of " + name + " is " + update + ".\n";
       if (is_scheduled(*service)) {
-        notes += fmt::format("\nLast run of {}: {}. Next run: {}, at {}.\n", name,
+        notes += fmt::format("\nLast run of {}: {}. Next run: {}, at {} (schedule: {}).\n", name,
                              last_run_text(*service, now()), next_run_text(*service, now()),
-                             text_at(*service, "/JobStatus/NextExecution"));
+                             text_at(*service, "/JobStatus/NextExecution"),
+                             text_at(*service, "/Spec/Labels/skep.schedule"));
       }
       continue;
     }
@@ -353,8 +354,12 @@ void add_job_run(const Command& group, const Daemon& daemon) {
   command.run([&](const Strings& names) -> Result<int> {
     SKEP_TRY(
         daemon.post("/skep/v1" + service_path(names[0]) + (replace ? "/run?replace=1" : "/run")));
-    return report_service(daemon, names[0], options.detach,
-                          {.quiet = options.quiet, .awaits_run = true});
+    Result<int> code = report_service(daemon, names[0], options.detach,
+                                      {.quiet = options.quiet, .awaits_run = true});
+    if (!code)
+      code.error().message +=
+          "\n`skep service ps " + names[0] + "` shows the tasks, and a failed one's last output.";
+    return code;
   });
 }
 

@@ -40,9 +40,9 @@ def test_a_bad_schedule_is_refused(node):
 @pytest.mark.endurance
 def test_a_failure_is_reported_until_a_run_succeeds_and_the_last_logs_stay(node):
     create(node.skep, "report", "echo run $N; test $N")
-    node.skep("service run report", fails="job failed in 1 of 1 slots")
+    node.skep("service run report", fails="job failed in 1 of 1 slots.*\n`skep service ps report`")
     assert node.skep("service ls") == Matching(r"report .* ago \(failed\) +in \d+")
-    assert node.pipeline("skep service ps report 2>&1") == Matching(r"Last run of report: .* Next run: .*-02-29T02:07:00Z")
+    assert node.pipeline("skep service ps report 2>&1") == Matching(r"Last run of report: .* Next run: .*-02-29T02:07:00Z .*Berlin")
     assert node.skep("status", check=False) == Matching("report failed in its last run.*exit code 1")
     assert 'skep_job_failed{service="report"} 1' in node.api.text("/metrics")
     for number in range(6):
