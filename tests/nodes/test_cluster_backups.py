@@ -181,6 +181,18 @@ def test_the_volumes_of_one_replica_are_from_one_moment():
 
 @pytest.mark.endurance
 @after(test_restic_alone_reads_a_volume_back)
+def test_a_restore_fails_if_a_pinned_image_is_gone():
+    node1.skep("service create -d --name lost --label com.docker.stack.namespace=lost", f"{BUSYBOX}@sha256:{'1' * 64}")
+    node1.skep("backup run")
+    node1.skep("service rm lost")
+    print(node1.skep("backup restore --stack lost", fails=r"(?s)service update --image [^@ ]+ lost`.*lost has failed"))
+    node1.skep("service rm lost")
+    node1.skep("backup restore --stack lost --detach")
+    node1.skep("service rm lost")
+
+
+@pytest.mark.endurance
+@after(test_restic_alone_reads_a_volume_back)
 def test_a_shared_repository_keeps_foreign_snapshots_and_live_locks():
     init(REPOSITORY, password="wrong", fails="the password doesn't open the repository")
     assert "existing" in init(REPOSITORY)
