@@ -40,6 +40,11 @@ bool is_same_volume(const Json& a, const Json& b) {
          (text_at(a, "/Kind") != "local" || text_at(a, "/Node") == text_at(b, "/Node"));
 }
 
+// Whether the entry is of a shared volume that no task mounts, so the managers know no node for it.
+bool lacks_node(const Json& volume) {
+  return text_at(volume, "/Kind") == "shared" && text_at(volume, "/Node").empty();
+}
+
 std::string volume_title(const Json& volume) {
   const std::string hostname = text_at(volume, "/Hostname");
   return "volume " + text_at(volume, "/Name") + (hostname.empty() ? "" : " of " + hostname);
@@ -66,6 +71,8 @@ Status add_labelled_volumes(const Daemon& daemon, const Json& node, Json& volume
     auto known = std::find_if(volumes.begin(), volumes.end(),
                               [&](const Json& other) { return is_same_volume(other, entry); });
     if (known == volumes.end()) known = volumes.insert(known, entry);
+    if (lacks_node(*known))
+      known->update({{"Node", entry["Node"]}, {"Hostname", entry["Hostname"]}});
     if (!text_at(*known, "/Method").empty()) continue;
     (*known)["Method"] = text_at(one, "/Labels/skep.backup");
     (*known)["Labelled"] = true;
@@ -149,6 +156,11 @@ class BackupRun {
         labelled.insert(text_at(volume, "/Name"));
     }
     for (std::vector<Json>& group : volume_groups(array_at(survey, "/Volumes"))) {
+      if (lacks_node(group[0])) SKEP_TRY(use_previous_node(group[0]));
+      if (lacks_node(group[0])) {
+        job_says("WARNING: " + volume_title(group[0]) + " isn't saved until a task mounts it.");
+        continue;
+      }
       const Status saved = save_group(group);
       const Status released = release_holds();
       for (const Json& volume : group) {
@@ -291,17 +303,32 @@ class BackupRun {
                          size("/data_added")));
   }
 
+  Status read_previous() {
+    if (!previous_.is_null()) return {};
+    SKEP_TRY_ASSIGN(const Json backups, list_backups(job_.restic));
+    std::string id;
+    for (const Json& one : backups) {
+      if (text_at(one, "/Cluster") == cluster_) id = text_at(one, "/ID");
+    }
+    if (id.empty()) return {};
+    SKEP_TRY_ASSIGN(previous_, read_backup(job_.restic, id));
+    return {};
+  }
+
+  // Chooses the node on which the previous backup has read `volume`, if it has.
+  Status use_previous_node(Json& volume) {
+    SKEP_TRY(read_previous());
+    for (const Json& old : array_at(previous_, "/Volumes")) {
+      if (!is_same_volume(volume, old) || text_at(old, "/Kind") != "shared") continue;
+      volume["Node"] = text_at(old, "/Node");
+      volume["Hostname"] = text_at(old, "/Hostname");
+    }
+    return {};
+  }
+
   // Takes over the previous backup's entries that are `wanted`, unless this backup has newer ones.
   Status carry_over(const std::function<bool(const Json&)>& wanted) {
-    if (previous_.is_null()) {
-      SKEP_TRY_ASSIGN(const Json backups, list_backups(job_.restic));
-      std::string id;
-      for (const Json& one : backups) {
-        if (text_at(one, "/Cluster") == cluster_) id = text_at(one, "/ID");
-      }
-      if (id.empty()) return {};
-      SKEP_TRY_ASSIGN(previous_, read_backup(job_.restic, id));
-    }
+    SKEP_TRY(read_previous());
     for (const Json& old : array_at(previous_, "/Volumes")) {
       const auto is_newer = [&](const Json& one) { return is_same_volume(one, old); };
       if (wanted(old) && std::ranges::none_of(volumes_, is_newer)) volumes_.push_back(old);
@@ -387,6 +414,16 @@ Result<Json> survey_volumes(const Daemon& daemon) {
                  {"Ready", text_at(row, "/Status/State") == "ready"}};
     if (const Status asked = add_labelled_volumes(daemon, node, volumes); !asked)
       node["Error"] = asked.error().message;
+    // A global service may never have run on this node. If the node is silent, its last copies stay.
+    const auto is_absent = [&](const Json& one) {
+      if (text_at(one, "/Node") != text_at(node, "/ID") || text_at(one, "/Kind") != "local" ||
+          value_at(one, "/Replicas") != Json::array())
+        return false;
+      if (node.contains("Error")) return true;
+      const auto site = volume_on(daemon, text_at(node, "/ID"), text_at(one, "/Name"));
+      return site && !site->exists();
+    };
+    volumes.erase(std::remove_if(volumes.begin(), volumes.end(), is_absent), volumes.end());
     nodes.push_back(std::move(node));
   }
   return Json{{"Volumes", volumes}, {"Nodes", nodes}};

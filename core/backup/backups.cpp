@@ -7,6 +7,7 @@
 
 #include "core/base/text.hpp"
 #include "core/model/stack.hpp"
+#include "core/rules/constraint.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/roles.hpp"
 #include "core/rules/system_objects.hpp"
@@ -37,17 +38,19 @@ bool asks_for_backup(const model::ServiceSpec& spec) {
 // Adds the data of `task`, whose service now has `spec`. If `only` is given, adds only that volume.
 void add_targets(Targets& all, const store::View& view, const model::Task& task,
                  const model::ServiceSpec& spec, const std::string& only = "") {
+  const bool is_idle = task.slot.node && !task.id;  // see add_idle_targets()
   const auto add = [&](const std::string& name, bool may_be_local, std::string label) {
     if (name.empty() || (!only.empty() && name != only)) return;
     if (label.empty()) label = model::label_value(spec.labels, model::kBackupLabel);
     const bool of_cluster = store::volume_named(view, name) != nullptr;
     const bool is_local = may_be_local && !of_cluster;
+    if (is_idle && (!is_local || model::names_a_bind(name))) return;
     Target& target = all[{name, is_local ? task.node : model::NodeId()}];
     target.name = name;
     target.is_local = is_local;
-    if (!of_cluster) target.node = task.node;
+    if (!of_cluster && task.node) target.node = task.node;
     target.services.insert(spec.name);
-    if (task.node)
+    if (task.node && !is_idle)
       target.replicas.insert(spec.name + "." + std::to_string(task.slot.number) + "." +
                              task.node.str());
     if (target.stack.empty()) target.stack = model::label_value(spec.labels, model::kStackLabel);
@@ -79,6 +82,25 @@ void add_targets(Targets& all, const store::View& view, const model::Task& task,
   }
 }
 
+// Adds the local volumes that a global service may have on nodes where it has no task now, such as
+// drained ones. No claim records them. These targets have no replicas, and need not exist.
+void add_idle_targets(Targets& all, const store::View& view, const model::Service& service) {
+  const store::Row<model::ServiceSpec> spec = view.spec_of(service);
+  model::Task idle;
+  idle.service = service.id;
+  idle.service_name = service.name;
+  std::set<model::NodeId> busy;
+  view.each_task_of_service(service.id, [&](const store::Row<model::Task>& task) {
+    if (task->wanted()) busy.insert(task->node);
+    if (!task->status.anonymous_volumes.empty()) idle.status = task->status;
+  });
+  view.each_node([&](const store::Row<model::Node>& node) {
+    if (busy.contains(node->id) || node->has_left()) return;
+    idle.node = idle.slot.node = node->id;
+    if (model::satisfies_constraints(*node, spec->task)) add_targets(all, view, idle, *spec);
+  });
+}
+
 }  // namespace
 
 std::vector<Target> targets(const store::View& view) {
@@ -95,8 +117,11 @@ std::vector<Target> targets(const store::View& view) {
       used.insert(task->slot.number);
       if (task->node) add_targets(all, view, *task, *spec);
     });
+    if (std::holds_alternative<model::Global>(spec->mode)) add_idle_targets(all, view, *service);
     for (const model::Mount& mount : spec->task.container.mounts) {
-      if (store::volume_named(view, mount.source))  // it needs no task
+      const bool is_shared = mount.type == model::MountType::volume && !mount.source.empty() &&
+                             !model::may_be_local(mount);
+      if (is_shared || store::volume_named(view, mount.source))  // it needs no task
         add_targets(all, view, model::Task(), *spec, mount.source);
     }
   });

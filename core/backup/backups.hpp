@@ -18,7 +18,7 @@ namespace skep::backup {
 // A volume that a service mounts, a cluster volume, or a bind mount with a service's data.
 struct Target {
   std::string name;      // for a bind mount, which can't be saved, its path
-  model::NodeId node{};  // where it is read; none for a cluster volume
+  model::NodeId node{};  // where it is read; none for a cluster volume or an unused shared one
   bool is_local = true;  // on another node, this name would be another volume
   std::string method{};  // the strongest of model::kBackupMethods that is asked for; may be empty
   std::map<model::TaskId, std::string> commands{};  // to run in these tasks before the copy

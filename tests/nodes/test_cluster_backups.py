@@ -193,6 +193,30 @@ def test_a_restore_fails_if_a_pinned_image_is_gone():
 
 @pytest.mark.endurance
 @after(test_restic_alone_reads_a_volume_back)
+def test_volumes_are_still_saved_when_their_tasks_are_gone():
+    share = node2.folder / "share"
+    share.mkdir()
+    create = "service create --stop-signal KILL --label skep.backup=live"
+    node1.skep("node update --availability pause", node1.name)  # it never gets the volume
+    node1.skep(f"{create} --name each --mode global --constraint node.hostname!={node2.name} -d --mount source=own,target=/own",
+               BUSYBOX, "sleep", "999")
+    node1.skep(f"{create} --name sharer --constraint node.hostname=={node2.name} --mount source=share,target=/share,"
+               f"volume-opt=type=none,volume-opt=o=bind,volume-opt=device={share}", BUSYBOX, "sleep", "999")
+    node3.container("each")
+    node1.skep("backup run")  # first
+    node1.skep("node update --availability drain", node3.name)
+    node1.skep("service scale sharer=0")
+    for root in share, path_of("own", 3):
+        (root / "file").write_text("late")
+    node1.skep("backup run")
+    assert saved_file("own", "file") == saved_file("share", "file") == "late"
+    node1.skep("service rm each sharer")
+    for node in node1, node3:
+        node1.skep("node update --availability active", node.name)
+
+
+@pytest.mark.endurance
+@after(test_restic_alone_reads_a_volume_back)
 def test_a_shared_repository_keeps_foreign_snapshots_and_live_locks():
     init(REPOSITORY, password="wrong", fails="the password doesn't open the repository")
     assert "existing" in init(REPOSITORY)

@@ -11,6 +11,7 @@
 // "Keep", and "run" also stores its outcome.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/backup/backups.hpp"
+#include "core/store/volumes.hpp"
 
 #include <nlohmann/json.hpp>
 
@@ -242,9 +243,9 @@ Result<List> select_backup_targets(const store::View& store, const Request&) {
   return list_of(backup::targets(store), [&store](const backup::Target& target) {
     const store::Row<model::Node> node = store.node(target.node);
     nlohmann::json row = {{"Name", target.name},
-                          {"Kind", target.is_local ? "local"
-                                   : target.node   ? "shared"
-                                                   : "cluster"},
+                          {"Kind", target.is_local                           ? "local"
+                                   : store::volume_named(store, target.name) ? "cluster"
+                                                                             : "shared"},
                           {"Node", target.node ? target.node.str() : ""},
                           {"Hostname", node ? node->description.hostname : ""},
                           {"Services", target.services},

@@ -105,6 +105,16 @@ TEST_CASE_METHOD(BackupWorld, "a backup label that saves nothing is a problem") 
   }
 }
 
+TEST_CASE_METHOD(BackupWorld, "a backup covers a global service's volume on a drained node") {
+  model::ServiceSpec wanted = database("pause");
+  wanted.mode = model::Global();
+  start(wanted);
+  REQUIRE(set_availability(1, model::NodeAvailability::drain));
+  settle();
+  CHECK(backup::targets(store()).at(1).node == node(1));
+  CHECK(backup::targets(store()).at(1).replicas.empty());
+}
+
 TEST_CASE("a retention that could keep no backup is refused") {
   for (const char* keep : {"", "daily", "daily=0", "daily=-1", "tag=1", "last=1,", "=1"})
     CHECK_FALSE(backup::validate({.location = "/backups", .keep = keep}));
