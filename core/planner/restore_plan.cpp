@@ -339,6 +339,22 @@ class RestorePlanner {
     return "";
   }
 
+  // Names the bind mounts that tie no replica to a node, and that place_data() therefore misses.
+  void note_binds(const model::ServiceSpec& spec) {
+    if (model::label_value(spec.labels, model::kBackupLabel) == "off") return;
+    for (const model::Mount& mount : spec.task.container.mounts) {
+      const auto is_placed = [&](const VolumeClaim& data) {
+        return data.service == spec.name && data.volume == mount.source;
+      };
+      if (mount.type == model::MountType::bind && !mount.read_only &&
+          model::is_data_path(mount.source) && std::ranges::none_of(data_, is_placed))
+        note(
+            fmt::format("the bind mount {} has no backup, so service {} gets what its node has "
+                        "there, if anything",
+                        mount.source, spec.name));
+    }
+  }
+
   // Replaces the ids in `spec`, which mean nothing in another cluster, by names.
   void use_names(model::ServiceSpec& spec) {
     for (model::NetworkAttachment& attachment : spec.task.networks) {
@@ -385,6 +401,7 @@ class RestorePlanner {
       note("no node meets the constraints of service " + spec.name +
            "; use `skep node update`, or `skep service update --constraint-rm`");
     }
+    note_binds(spec);
     use_names(spec);
     const std::string stack = model::stack_name(spec.labels);
     auto change = std::ranges::find(plan_.stacks, stack, &model::StackChange::stack);

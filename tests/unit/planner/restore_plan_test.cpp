@@ -82,6 +82,14 @@ TEST_CASE_METHOD(TwoClusters, "a restore on the same nodes names the data that h
   CHECK_THAT(plan(later).value().notes.at(0), Catch::StartsWith("wal has no backup, so"));
 }
 
+TEST_CASE_METHOD(TwoClusters, "a restore says that a bind mount has no backup") {
+  model::ServiceSpec spec = World::spec("db", 1);
+  spec.task.container.mounts = {{model::MountType::bind, "/run/db.sock", "/db.sock"},
+                                {model::MountType::bind, "/srv/db", "/data"}};
+  old.start(spec);
+  CHECK_THAT(plan(fresh).value().notes.at(0), Catch::StartsWith("the bind mount /srv/db has no"));
+}
+
 TEST_CASE_METHOD(TwoClusters, "a restore never puts two volumes of one name on one node") {
   wish.volumes = {{"data", old.node(0), "node1"}, {"data", old.node(1), "node2"}};
   CHECK(plan(fresh).value().volumes.size() == 2);
