@@ -79,6 +79,9 @@ class RestorePlanner {
   void note(std::string text) {
     if (std::ranges::count(plan_.notes, text) == 0) plan_.notes.push_back(std::move(text));
   }
+  void leave_out(const std::string& text) {
+    if (std::ranges::count(plan_.left_out, text) == 0) plan_.left_out.push_back(text);
+  }
 
   // --- nodes
 
@@ -212,11 +215,32 @@ class RestorePlanner {
   // which another cluster may be using.
   bool lacks_cluster_volume(const std::string& name) {
     if (!store::volume_named(saved_, name) || store::volume_named(view_, name)) return false;
-    const std::string text = "cluster volume " + name +
-                             " and its services: create it with `skep volume create`, and repeat "
-                             "this command";
-    if (std::ranges::count(plan_.left_out, text) == 0) plan_.left_out.push_back(text);
+    leave_out("cluster volume " + name +
+              " and its services: create it with `skep volume create`, and repeat "
+              "this command");
     return true;
+  }
+
+  // Whether `volume` is a global service's, and `node` takes another copy of it: its own, or else
+  // the one that the user has chosen.
+  bool is_surplus(const SavedVolume& volume, const Node& node) const {
+    const auto is_global = [&](const SavedVolume& one) {
+      return !one.services.empty() &&
+             std::ranges::all_of(one.services, [&](const std::string& name) {
+               const store::Row<model::Service> service = saved_.service_by_name(name);
+               return service &&
+                      std::holds_alternative<model::Global>(saved_.spec_of(*service)->mode);
+             });
+    };
+    const auto rank = [&](const SavedVolume& one) {
+      return std::tuple(one.node != node.id, one.hostname != host(node),
+                        !wish_.substitutes.contains(one.hostname), one.hostname);
+    };
+    return is_global(volume) && std::ranges::any_of(wish_.volumes, [&](const SavedVolume& other) {
+             return other.name == volume.name && rank(other) < rank(volume) && is_wanted(other) &&
+                    is_global(other) && substitutes_.contains(other.hostname) &&
+                    substitutes_.at(other.hostname)->id == node.id;
+           });
   }
 
   Status add_volume(size_t index) {
@@ -230,6 +254,14 @@ class RestorePlanner {
         place = current(data);
     }
     SKEP_TRY_ASSIGN(const store::Row<Node> node, node_for(place));
+    if (is_surplus(volume, *node)) {
+      plan_.volumes.erase(index);
+      leave_out(
+          fmt::format("volume {0} of {1}: {2} takes another copy; add a node, and restore with "
+                      "--volume {0}@{1} --substitute {1}=NODE",
+                      volume.name, volume.hostname, host(*node)));
+      return {};
+    }
     for (const auto& [other, there] : plan_.volumes) {
       if (there.node != node->id || wish_.volumes[other].name != volume.name) continue;
       return fail(

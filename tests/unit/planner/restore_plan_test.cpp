@@ -90,6 +90,24 @@ TEST_CASE_METHOD(TwoClusters, "a restore says that a bind mount has no backup") 
   CHECK_THAT(plan(fresh).value().notes.at(0), Catch::StartsWith("the bind mount /srv/db has no"));
 }
 
+TEST_CASE_METHOD(TwoClusters, "a restore onto fewer nodes leaves out a global service's surplus") {
+  model::ServiceSpec spec = World::spec("each", 1);
+  spec.mode = model::Global();
+  spec.task.container.mounts = {{model::MountType::volume, "own", "/own"}};
+  old.start(spec);
+  wish.volumes = {{"own", old.node(0), "node1", {"each"}}, {"own", old.node(1), "node2", {"each"}}};
+  store::Draft draft(fresh);
+  model::Node node = *fresh.node({{9, 2}});
+  node.description.hostname = "node2";
+  draft.put(node);
+  wish.substitutes["node1"] = "node2";
+  const planner::RestorePlan made = plan(draft).value();
+  CHECK(made.stacks.size() == 1);
+  CHECK(made.volumes.size() == 1);
+  REQUIRE(made.left_out.size() == 1);
+  CHECK_THAT(made.left_out[0], Catch::StartsWith("volume own of node1: node2 takes another"));
+}
+
 TEST_CASE_METHOD(TwoClusters, "a restore never puts two volumes of one name on one node") {
   wish.volumes = {{"data", old.node(0), "node1"}, {"data", old.node(1), "node2"}};
   CHECK(plan(fresh).value().volumes.size() == 2);
