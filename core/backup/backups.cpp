@@ -60,6 +60,8 @@ void add_targets(Targets& all, const store::View& view, const model::Task& task,
     // The role deploy may have written the command, and mustn't reach an older task's privileges.
     if (model::host_access(*view.spec_of(task)).empty() || !model::host_access(spec).empty())
       target.commands[task.id] = label.substr(model::kBackupCommandPrefix.size());
+    else
+      ask_for(target, "pause");
   };
   const store::Row<model::Node> node = view.node(task.node);
   // data_binds() has only the binds that tie a task to its node, but no other is saved either.

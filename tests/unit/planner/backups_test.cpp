@@ -115,6 +115,16 @@ TEST_CASE_METHOD(BackupWorld, "a backup covers a global service's volume on a dr
   CHECK(backup::targets(store()).at(1).replicas.empty());
 }
 
+TEST_CASE_METHOD(BackupWorld, "a backup pauses an older task in which its command may not run") {
+  model::ServiceSpec wanted = database("exec:sync", 2);
+  wanted.task.container.privileged = true;
+  REQUIRE(update(start(wanted), database("exec:sync", 2)));
+  const std::vector<backup::Target> found = backup::targets(store());
+  const auto paused = std::ranges::find(found, "pause", &backup::Target::method);
+  REQUIRE(paused != found.end());
+  CHECK(paused->commands.empty());
+}
+
 TEST_CASE("a retention that could keep no backup is refused") {
   for (const char* keep : {"", "daily", "daily=0", "daily=-1", "tag=1", "last=1,", "=1"})
     CHECK_FALSE(backup::validate({.location = "/backups", .keep = keep}));
