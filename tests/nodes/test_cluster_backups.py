@@ -203,7 +203,7 @@ def test_volumes_are_still_saved_when_their_tasks_are_gone():
     node1.skep(f"{create} --name sharer --constraint node.hostname=={node2.name} --mount source=share,target=/share,"
                f"volume-opt=type=none,volume-opt=o=bind,volume-opt=device={share}", BUSYBOX, "sleep", "999")
     node3.container("each")
-    node1.skep("backup run")  # first
+    assert "--pause" not in node1.skep("backup run", stderr=subprocess.STDOUT)
     node1.skep("node update --availability drain", node3.name)
     node1.skep("service scale sharer=0")
     for root in share, path_of("own", 3):

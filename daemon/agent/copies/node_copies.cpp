@@ -253,6 +253,7 @@ asio::awaitable<Status> NodeCopies::suspend_users(const VolumeCopy& copy, CopyRe
   }
   if (ids.empty() || copy.users == VolumeUsers::refuse_standalone) co_return Status();
   if (copy.users == VolumeUsers::warn) {
+    if (copy.plain) co_return Status();  // for `skep backup`, where a label has asked for this
     co_await copy.warning("the volume is in use by " + names +
                           ", so the backup may be inconsistent: use --stop or --pause");
     co_return Status();
