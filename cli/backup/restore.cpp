@@ -29,7 +29,7 @@
 namespace skep::cli {
 namespace {
 
-// Set by skep: Marks a volume that `skep backup restore` has created. The value is the id of restic's
+// Set by skep: Marks a volume that `skep backup restore` has filled. The value is the id of restic's
 // snapshot, by which a repeated restore sees that the volume is done.
 constexpr const char* kRestoredLabel = "skep.restored";
 
@@ -157,12 +157,13 @@ Status check_refill(const BackupJob& job, const Json& index, const Json& target,
   const bool replaces = flag_at(job.request, "/Replace");
   if (replaces) volume.query += "&replace=1";
   std::string check = volume.query;
+  Json settings;
   if (!volume.site.exists()) {
-    SKEP_TRY_ASSIGN(Json settings, settings_for(volume, target));
+    SKEP_TRY_ASSIGN(settings, settings_for(volume, target));
     check += "&like=" + url_escape(compact(settings));
-    settings["Labels"][kRestoredLabel] = snapshot;
-    volume.query += "&like=" + url_escape(compact(settings));
   }
+  settings["Labels"][kRestoredLabel] = snapshot;
+  volume.query += "&like=" + url_escape(compact(settings));
   const std::string room = fmt::format("&bytes={}", integer_at(volume.saved, "/Bytes"));
   const Status free = check_restore(job.daemon, volume.site, check + room);
   if (free) refills.push_back(volume);

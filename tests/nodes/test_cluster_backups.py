@@ -217,6 +217,19 @@ def test_volumes_are_still_saved_when_their_tasks_are_gone():
 
 @pytest.mark.endurance
 @after(test_restic_alone_reads_a_volume_back)
+def test_a_replaced_volume_remembers_its_backup():
+    for name in "left", "right":
+        (new_volume(name, 3, "--label skep.backup=pause") / "file").write_text("saved")
+    node1.skep("backup run")
+    node1.skep("backup restore --volume left --replace")
+    assert node3.get("/volumes/left")["Labels"] == {"skep.backup": "pause", "skep.restored": saved()["left"]}
+    node3.pipeline("skep volume backup right - | skep volume restore --replace left -")
+    node1.skep("backup restore --volume left", fails="has data")
+    node3.skep("volume rm left right")
+
+
+@pytest.mark.endurance
+@after(test_restic_alone_reads_a_volume_back)
 def test_a_shared_repository_keeps_foreign_snapshots_and_live_locks():
     init(REPOSITORY, password="wrong", fails="the password doesn't open the repository")
     assert "existing" in init(REPOSITORY)

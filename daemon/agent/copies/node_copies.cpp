@@ -161,9 +161,16 @@ asio::awaitable<Status> NodeCopies::write(const VolumeCopy& copy, CopyRecord& re
   if (done && copy.is_move)
     done = co_await node_.volumes.relabel(record.volume, copy.volume.labels);
   if (done && !copy.is_move) done = co_await set_spare(record.volume, /*spare=*/false);
+  // This label names the backup that the files are from, so it must not outlast them.
+  const std::string origin = "skep.restored";
+  Result<Volume> old = node_.volumes.find(record.volume);
+  if (done && !record.created && old && old->labels.erase(origin) > 0)
+    done = co_await node_.volumes.relabel(record.volume, old->labels);
   if (done) done = co_await process.commit();
   co_await process.end();
   if (done) record.created = record.staging = false;
+  if (done && copy.volume.labels.contains(origin))
+    done = co_await node_.volumes.set_label(record.volume, origin, copy.volume.labels.at(origin));
   if (done && !copy.filled_from.empty())
     done =
         co_await node_.volumes.set_label(record.volume, model::kStackFilledLabel, copy.filled_from);
