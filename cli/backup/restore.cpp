@@ -206,6 +206,15 @@ Status upload_blobs(const BackupJob& job, const ChosenBackup& backup) {
 // Running services stay stopped until all volumes are filled, so none sees a mix of old and new.
 Result<Json> carry_out(const BackupJob& job, const ChosenBackup& backup,
                        std::vector<Refill> refills) {
+  // The services resume when this job ends, however it ends. An interrupted job can't say so then.
+  const auto exists = [](const Refill& one) { return one.site.exists().has_value(); };
+  const bool may_mix = flag_at(job.request, "/Replace") && refills.size() > 1 &&
+                       std::ranges::any_of(refills, exists);
+  const std::string mix =
+      "existing services start again on a mix of old and restored volumes; to mend that, repeat "
+      "the command with --replace --backup " +
+      backup.id;
+  if (may_mix) job_says("Note: if this restore is interrupted, " + mix + ".");
   std::vector<VolumeLease> leases;
   for (Refill& volume : refills) {
     const VolumeLease::Wish wish{.purpose = "a restore", .stops_users = true, .writes = true};
@@ -216,8 +225,9 @@ Result<Json> carry_out(const BackupJob& job, const ChosenBackup& backup,
     const auto bytes = static_cast<uint64_t>(integer_at(volume.saved, "/Bytes"));
     const std::string title = volume.title() + " (" + format_decimal_bytes(bytes) + ")";
     const Strings file = {text_at(volume.saved, "/Snapshot"), text_at(volume.saved, "/File")};
-    const Status filled = upload_from_backup(job.restic, file, volume.site.daemon,
-                                             volume.site.path("restore?" + volume.query), title);
+    Status filled = upload_from_backup(job.restic, file, volume.site.daemon,
+                                       volume.site.path("restore?" + volume.query), title);
+    if (!filled && may_mix && &volume != &refills.front()) filled.error().message += ". Now " + mix;
     if (!filled) return fail(filled.error().within("the restore stopped at " + volume.title()));
     job_says("Restored " + title + ".");
   }

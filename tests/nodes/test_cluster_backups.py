@@ -230,6 +230,18 @@ def test_a_replaced_volume_remembers_its_backup():
 
 @pytest.mark.endurance
 @after(test_restic_alone_reads_a_volume_back)
+def test_a_replacement_that_fails_halfway_names_the_way_out():
+    for number in 2, 3:
+        new_volume("twin", number, "--label skep.backup=pause")
+    made = node1.skep("backup run").split()[1]
+    run(*RESTIC, "forget", saved()["twin"])  # the second copy
+    node1.skep("backup restore --volume twin --replace", fails=f"stopped at .* a mix of old and restored .* --backup {made}")
+    for node in node2, node3:
+        node.skep("volume rm twin")
+
+
+@pytest.mark.endurance
+@after(test_restic_alone_reads_a_volume_back)
 def test_a_shared_repository_keeps_foreign_snapshots_and_live_locks():
     init(REPOSITORY, password="wrong", fails="the password doesn't open the repository")
     assert "existing" in init(REPOSITORY)
