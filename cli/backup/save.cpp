@@ -71,8 +71,9 @@ Status add_labelled_volumes(const Daemon& daemon, const Json& node, Json& volume
     auto known = std::find_if(volumes.begin(), volumes.end(),
                               [&](const Json& other) { return is_same_volume(other, entry); });
     if (known == volumes.end()) known = volumes.insert(known, entry);
-    if (lacks_node(*known))
-      known->update({{"Node", entry["Node"]}, {"Hostname", entry["Hostname"]}});
+    if (lacks_node(*known)) {
+      for (const char* key : {"Kind", "Node", "Hostname"}) (*known)[key] = entry[key];
+    }
     if (!text_at(*known, "/Method").empty()) continue;
     (*known)["Method"] = text_at(one, "/Labels/skep.backup");
     (*known)["Labelled"] = true;

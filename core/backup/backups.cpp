@@ -43,7 +43,7 @@ void add_targets(Targets& all, const store::View& view, const model::Task& task,
     if (name.empty() || (!only.empty() && name != only)) return;
     if (label.empty()) label = model::label_value(spec.labels, model::kBackupLabel);
     const bool of_cluster = store::volume_named(view, name) != nullptr;
-    const bool is_local = may_be_local && !of_cluster;
+    const bool is_local = may_be_local && !of_cluster && task.node;
     if (is_idle && (!is_local || model::names_a_bind(name))) return;
     Target& target = all[{name, is_local ? task.node : model::NodeId()}];
     target.name = name;
@@ -141,6 +141,15 @@ std::vector<Target> targets(const store::View& view) {
     task.status.anonymous_volumes = {claim->volume};
     add_targets(all, view, task, *view.spec_of(*service), claim->volume);
   });
+  // A share that was created by hand looks local in a mount, but has no claim.
+  for (const auto& [service, used] : slots) {
+    const store::Row<model::ServiceSpec> spec = view.spec_of(*view.service_by_name(service));
+    for (const std::string& name : model::shareable_volumes(*spec)) {
+      const auto next = all.lower_bound({name, model::NodeId()});
+      if (next == all.end() || next->second.name != name || !next->second.node)
+        add_targets(all, view, model::Task(), *spec, name);
+    }
+  }
   view.each<model::ClusterVolume>([&](const store::Row<model::ClusterVolume>& volume) {
     Target& target = all[{volume->spec.name, model::NodeId()}];
     target.name = volume->spec.name;

@@ -11,11 +11,11 @@
 // "Keep", and "run" also stores its outcome.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/backup/backups.hpp"
-#include "core/store/volumes.hpp"
 
 #include <nlohmann/json.hpp>
 
 #include "core/base/time_text.hpp"
+#include "core/store/volumes.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/json_text.hpp"
 #include "daemon/base/async/sleep.hpp"

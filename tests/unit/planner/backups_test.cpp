@@ -125,6 +125,11 @@ TEST_CASE_METHOD(BackupWorld, "a backup pauses an older task in which its comman
   CHECK(paused->commands.empty());
 }
 
+TEST_CASE_METHOD(BackupWorld, "a volume with neither a task nor a claim may be a share to save") {
+  start(database("pause", 0));
+  CHECK_FALSE(backup::targets(store()).at(0).is_local);
+}
+
 TEST_CASE("a retention that could keep no backup is refused") {
   for (const char* keep : {"", "daily", "daily=0", "daily=-1", "tag=1", "last=1,", "=1"})
     CHECK_FALSE(backup::validate({.location = "/backups", .keep = keep}));
