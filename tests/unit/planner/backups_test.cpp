@@ -117,7 +117,7 @@ TEST_CASE_METHOD(BackupWorld, "a backup covers a global service's volume on a dr
 
 TEST_CASE_METHOD(BackupWorld, "a backup pauses an older task in which its command may not run") {
   model::ServiceSpec wanted = database("exec:sync", 2);
-  wanted.task.container.privileged = true;
+  wanted.task.container.capability_add = {"CAP_SYS_ADMIN"};
   REQUIRE(update(start(wanted), database("exec:sync", 2)));
   const std::vector<backup::Target> found = backup::targets(store());
   const auto paused = std::ranges::find(found, "pause", &backup::Target::method);
