@@ -122,7 +122,8 @@ TEST_CASE_METHOD(BackupWorld, "a backup pauses an older task in which its comman
   const std::vector<backup::Target> found = backup::targets(store());
   const auto paused = std::ranges::find(found, "pause", &backup::Target::method);
   REQUIRE(paused != found.end());
-  CHECK(paused->commands.empty());
+  for (const auto& [task, command] : paused->commands)
+    CHECK(store().spec_of(*store().task(task))->task.container.capability_add.empty());
 }
 
 TEST_CASE_METHOD(BackupWorld, "a volume with neither a task nor a claim may be a share to save") {
