@@ -210,7 +210,7 @@ def test_from_another_machine_only_an_upload_needs_an_administrator(project, mon
     deploy("admin")
     project.write("data/a", "2")
     said = deploy("deploy")
-    assert "./data has changed" in said and "WARNING" not in said
+    assert "./data has changed" in said and said.count("WARNING") == 1
     deploy("admin", "--refill", "data")
     assert project.run("app", "cat /data/a") == ["2"]
 
