@@ -61,6 +61,19 @@ def test_the_bundled_acme_client_and_proxy_serve_a_site(one, tmp_path):
 
 
 @after(test_a_bare_machine_runs_containers_with_the_bundled_programs)
+def test_the_bundled_restic_saves_and_restores_a_volume(one):
+    assert "restic" in bundled(one)
+    one.docker("volume create --label skep.backup=pause notes")
+    one.docker(f"run --rm -v notes:/notes {HTTPD} touch /notes/saved")
+    one.skep("backup init --password-file - --schedule @yearly /srv/repository", input="secret")
+    one.skep("backup run")
+    one.docker("volume rm notes")
+    one.skep("backup restore --volume notes")
+    assert one.docker(f"run --rm -v notes:/notes {HTTPD} ls /notes") == "saved"
+    one.skep("backup off")
+
+
+@after(test_a_bare_machine_runs_containers_with_the_bundled_programs)
 def test_an_upgrade_keeps_containers_and_other_drivers_and_prefers_programs_that_came_later(one):
     one.put(TREE / "sdk/abi/released/1.0-draft/volume-dir-c.so", "/opt/skep/lib/skep/plugins/other.so")
     one.put(DEBIAN / "usr/lib/x86_64-linux-gnu/libcjson.so.1", "/usr/lib/libcjson.so.1")
