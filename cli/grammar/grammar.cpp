@@ -315,13 +315,13 @@ int report_unknown_option(const CommandRecord& command, const std::string& argum
 int report_unknown_command(const CommandRecord& group, const std::string& argument) {
   if (std::ranges::count(group.left_to_docker, argument) != 0) {
     std::fprintf(
-        stderr,
-        "skep has no such command: use `docker%s %s`, with the same context or DOCKER_HOST\n",
+        stderr, "skep has no such command: use `docker%s %s`, with the same context or DOCKER_HOST",
         group.path.substr(std::min(group.path.find(' '), group.path.size())).c_str(),
         argument.c_str());
     if (argument == "load" || argument == "compose")
-      std::fprintf(stderr, "That works on one node. For the whole cluster, use `skep %s`.\n",
+      std::fprintf(stderr, "; for the whole cluster, use `skep %s`",
                    argument == "load" ? "image push --input FILE NAME" : "stack deploy");
+    std::fputs("\n", stderr);
     return kExitFailure;
   }
   std::string sentence = "skep: unknown command: " + group.path + " " + argument;
