@@ -81,10 +81,12 @@ constexpr std::string_view kRouting =
 constexpr std::string_view kBackend = R"cfg(  use-server task%[rand({servers})] if TRUE
   force-persist if {{ fe_name -m str newest }}
   server newest 127.0.0.1:8081 max-reuse 0
-.if version_atleast(3.0)
-  default-server weight 0 pool-conn-name date(0,ms),div({period_ms})
+)cfg";
+// HAProxy 3.0 ignores a connection's name in `default-server`, so each server has it.
+constexpr std::string_view kServer = R"cfg(.if version_atleast(3.0)
+  server task{index} {address}:{port} weight 0 pool-conn-name date(0,ms),div({period_ms})
 .else
-  default-server weight 0 sni date(0,ms),div({period_ms})
+  server task{index} {address}:{port} weight 0 sni date(0,ms),div({period_ms})
 .endif
 )cfg";
 // Less than the idle time after which common servers close a connection, such as gunicorn's 2 s. A
@@ -115,11 +117,11 @@ std::map<std::string, std::string> haproxy_files(const std::vector<Site>& sites,
         std::clamp<int64_t>(site.drain_time / std::chrono::milliseconds(2), 1, kReuseMsMax);
     std::vector<Server> servers = site.tasks;
     if (servers.empty()) servers.push_back({site.address, port});
-    config += fmt::format(fmt::runtime(kBackend), fmt::arg("servers", servers.size()),
-                          fmt::arg("period_ms", period_ms));
+    config += fmt::format(fmt::runtime(kBackend), fmt::arg("servers", servers.size()));
     for (size_t i = 0; i < servers.size(); ++i)
-      config +=
-          fmt::format("  server task{} {}:{}\n", i, servers[i].address.str(), servers[i].port);
+      config += fmt::format(fmt::runtime(kServer), fmt::arg("index", i),
+                            fmt::arg("address", servers[i].address.str()),
+                            fmt::arg("port", servers[i].port), fmt::arg("period_ms", period_ms));
   }
   return {{"haproxy.cfg", config}, {"routes.map", prefixes}, {"certificates.list", certificates}};
 }

@@ -91,7 +91,8 @@ TEST_CASE_METHOD(ProxyWorld, "the proxy stays on a site's old network as long as
 TEST_CASE_METHOD(ProxyWorld, "an old task keeps its port only if the update replaces it") {
   const auto has_server = [&](const model::NetworkAddress& one, const std::string& port) {
     const auto config = store().by_name<model::Config>("skep-system-https-haproxy.cfg");
-    return config->spec.data.ends_with("task0 " + one.address.address.str() + ":" + port + "\n");
+    const std::string last = config->spec.data.substr(config->spec.data.rfind("server task"));
+    return last.starts_with("server task0 " + one.address.address.str() + ":" + port + " ");
   };
   const model::NetworkAddress old_task = tasks(first_site).at(0)->addresses.at(0);
   const model::NetworkAddress virtual_ip = store().service(first_site)->virtual_ips.at(0);
