@@ -71,6 +71,7 @@ def test_the_bundled_restic_saves_and_restores_a_volume(one):
     one.skep("backup restore --volume notes")
     assert one.docker(f"run --rm -v notes:/notes {HTTPD} ls /notes") == "saved"
     one.skep("backup off")
+    one.docker("volume rm notes")
 
 
 @after(test_a_bare_machine_runs_containers_with_the_bundled_programs)
