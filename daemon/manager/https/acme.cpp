@@ -89,7 +89,8 @@ Status enter_acme_folder(const AcmeJob& job) {
   if (roots.empty())
     return fail(ErrorKind::precondition, "the leader trusts no CA; install ca-certificates there");
   // A minimal system has no such folder to mount on.
-  if (mkdir("/etc/ssl", 0755) != 0 && errno != EEXIST) return fail_errno("can't create /etc/ssl");
+  if (access("/etc/ssl", F_OK) != 0)
+    SKEP_TRY(base::make_folder("/etc/ssl", base::FolderMode::passable));
   // With MS_SLAVE, a volume that the node unmounts meanwhile is unmounted here too.
   if (unshare(CLONE_NEWNS) != 0 || mount(nullptr, "/", nullptr, MS_REC | MS_SLAVE, nullptr) != 0 ||
       mount("acme", "/etc/ssl", "tmpfs", MS_NOSUID | MS_NODEV, "size=16m") != 0)
