@@ -8,7 +8,7 @@ cmake_minimum_required(VERSION 3.25)
 find_program(CMAKE_C_COMPILER NAMES clang-16 clang-19 REQUIRED)
 find_program(CMAKE_CXX_COMPILER NAMES clang++-16 clang++-19 REQUIRED)
 project(skep VERSION 1.0.0 LANGUAGES C CXX)
-set(SKEP_VERSION ${PROJECT_VERSION}-rc2)
+set(SKEP_VERSION ${PROJECT_VERSION})  # a release candidate appends -rc1
 
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
