@@ -23,8 +23,8 @@ inline constexpr std::string_view kProgressDeadlineLabel = "skep.progress-deadli
 inline constexpr Nanoseconds kProgressDeadlineDefault = std::chrono::minutes(10);
 // Service label: How long before its stop signal a task stops getting new connections. The default
 // is 250 ms, 2 s for a service with `skep.https`, and 20 s for one behind Traefik.
-// Example: skep.drain=5s
-inline constexpr std::string_view kDrainLabel = "skep.drain";
+// Example: skep.drain-time=5s
+inline constexpr std::string_view kDrainTimeLabel = "skep.drain-time";
 inline constexpr Nanoseconds kDrainDefault = std::chrono::milliseconds(250);
 // The drain time for a service behind the HTTPS proxy, which reuses a connection for half of it.
 inline constexpr Nanoseconds kDrainBehindProxy = std::chrono::seconds(2);

@@ -27,7 +27,7 @@ constexpr size_t kUserNameMax = 64;  // the limit of a certificate's common name
 // The skep labels that a user with the role `deploy` may set. skep.api is harmless because it only
 // affects bind mounts, which that role can't use anyway.
 constexpr std::array kHarmlessLabels = {kProgressDeadlineLabel,
-                                        kDrainLabel,
+                                        kDrainTimeLabel,
                                         kNodeLossGraceLabel,
                                         kApiLabel,
                                         kHttpsLabel,

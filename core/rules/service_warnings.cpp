@@ -45,12 +45,12 @@ std::string waits_for_log_server(const LogDriver& driver) {
 
 std::vector<std::string> service_warnings(const ServiceSpec& spec) {
   std::vector<std::string> warnings;
-  const bool chose_drain = spec.labels.contains(std::string(kDrainLabel));
+  const bool chose_drain = spec.labels.contains(std::string(kDrainTimeLabel));
   if (traefik_routes_to_tasks(spec.labels) && !chose_drain && stops_all_at_once(spec)) {
     warnings.emplace_back(
         "an update stops all tasks of this service before it starts new ones, so Traefik will fail "
         "its requests for about half a minute: use the update order start-first, or more replicas "
-        "than are updated at once, or shorten the gap with the label skep.drain=0s");
+        "than are updated at once, or shorten the gap with the label skep.drain-time=0s");
   }
   if (spec.task.restart && spec.task.restart->max_attempts > kCountedAttemptsMax) {
     warnings.push_back(

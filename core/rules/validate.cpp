@@ -40,7 +40,7 @@ constexpr std::string_view kReservedPrefix = "skep.";
 // Settings that skep keeps in a service's labels. Other labels with the reserved prefix are
 // rejected, because an error is better than a label that silently does nothing.
 constexpr std::array kKnownReservedLabels = {kProgressDeadlineLabel,
-                                             kDrainLabel,
+                                             kDrainTimeLabel,
                                              kNodeLossGraceLabel,
                                              kApiLabel,
                                              kHttpsLabel,
@@ -431,7 +431,7 @@ bool traefik_routes_to_tasks(const Labels& service_labels) {
 }
 
 Result<Nanoseconds> drain_time(const Labels& service_labels) {
-  SKEP_TRY_ASSIGN(const auto time, duration_label(service_labels, kDrainLabel));
+  SKEP_TRY_ASSIGN(const auto time, duration_label(service_labels, kDrainTimeLabel));
   if (time) return *time;
   if (traefik_routes_to_tasks(service_labels)) return kDrainBehindTraefik;
   return service_labels.contains(std::string(kHttpsLabel)) ? kDrainBehindProxy : kDrainDefault;

@@ -60,7 +60,7 @@ Status validate_service_spec(const ServiceSpec& spec);
 Result<LabelSettings> parse_label_settings(const ServiceSpec& spec);
 // Whether the labels have Traefik send requests straight to the tasks, and not to the virtual IP.
 bool traefik_routes_to_tasks(const Labels& service_labels);
-// Parses the label skep.drain (such as "2s"), the time that a task gets to finish its requests
+// Parses the label skep.drain-time (such as "2s"), the time that a task gets to finish its requests
 // before it is stopped. The default is longer if the labels make Traefik route straight to the
 // tasks. Errors: invalid, unless the value is a non-negative duration.
 Result<Nanoseconds> drain_time(const Labels& service_labels);

@@ -183,7 +183,7 @@ def test_a_websocket_lasts_until_the_old_task_stops(sites):
     deploy("chat", web=site("old", "chat.test:8000"))
     sites.wait_for("chat.test")
     link = sites.websocket("chat.test")
-    node1.skep("service update -d --label-add skep.drain=15s chat_web")
+    node1.skep("service update -d --label-add skep.drain-time=15s chat_web")
     node1.skep("service update -d --env-add NAME=new chat_web")
     eventually(lambda: sorted(task["DesiredState"] for task in node1.tasks("chat_web", "running")), ["running", "shutdown"])
     eventually(lambda: sites.get("chat.test"), "new /")

@@ -15,7 +15,7 @@ REFUSED = "ConnectionRefusedError"
 
 
 def create(name, options, *words):
-    node1.skep(f"service create -d --name {name} --stop-grace-period 100ms --label skep.drain=0s {options}", *words, HTTPD)
+    node1.skep(f"service create -d --name {name} --stop-grace-period 100ms --label skep.drain-time=0s {options}", *words, HTTPD)
 
 
 def port_on(address, port):

@@ -55,7 +55,7 @@ def test_a_proxy_on_the_host_network_reaches_a_loopback_port_even_after_its_node
 @needs(TRAEFIK)
 def test_traefiks_docker_provider_finds_its_applications_even_after_a_drain():
     def site(name):
-        return (f"{name}: {{{WEB}, labels: [skep.drain=0s, 'traefik.http.routers.{name}.rule=Query(`site`, `{name}`)', "
+        return (f"{name}: {{{WEB}, labels: [skep.drain-time=0s, 'traefik.http.routers.{name}.rule=Query(`site`, `{name}`)', "
                 f"traefik.http.services.{name}.loadbalancer.server.port=80]}}")
     deploy("edge", f"""
       {site("a")}

@@ -6,7 +6,7 @@ services:
     networks: [front, traefik]
     deploy:
       labels:
-        skep.drain: 7s
+        skep.drain-time: 7s
         traefik.enable: "true"
         traefik.http.routers.site.rule: PathPrefix(`/`)
         traefik.http.services.site.loadbalancer.server.port: 80

@@ -305,7 +305,7 @@ TEST_CASE_METHOD(NetworkedNode,
 }
 
 TEST_CASE_METHOD(NetworkedNode, "a backend gets its stop signal only after the drain period") {
-  task.service_labels["skep.drain"] = "400ms";
+  task.service_labels["skep.drain-time"] = "400ms";
   start();
   const auto begun = std::chrono::steady_clock::now();
   world.assign({});

@@ -55,7 +55,7 @@ TEST_CASE("a service drains for 20 s if Traefik sends requests straight to its t
   CHECK(milliseconds({{"traefik.swarm.lbswarm", "true"}}) == 250);
   CHECK(milliseconds({{"traefik.docker.LBSwarm", "1"}}) == 250);
   CHECK(milliseconds({{"traefik.enable", "false"}}) == 250);
-  CHECK(milliseconds({{"skep.drain", "1s"}}) == 1000);
+  CHECK(milliseconds({{"skep.drain-time", "1s"}}) == 1000);
   CHECK(drain_time({{"traefiks", "true"}}).value() == kDrainDefault);
 }
 

@@ -209,8 +209,9 @@ TEST_CASE("absent optional parts stay absent") {
 
 TEST_CASE("a decoded spec has the settings of its labels") {
   proto::ServiceSpec message;
-  codec::encode(model::ServiceSpec{.labels = {{"skep.depends-on", "db"}, {"skep.drain", "2s"}}},
-                &message);
+  codec::encode(
+      model::ServiceSpec{.labels = {{"skep.depends-on", "db"}, {"skep.drain-time", "2s"}}},
+      &message);
   const model::LabelSettings settings = codec::decode(message).value().settings;
   CHECK(settings.dependencies.at(0).service == "db");
   CHECK(settings.drain_time == std::chrono::seconds(2));

@@ -138,8 +138,8 @@ TEST_CASE("pools, the data path port, aliases and the drain label are validated"
   CHECK(model::validate_network_attachments({{"a", {"db_1.example.org"}}}));
   CHECK_FALSE(model::validate_network_attachments({{"a", {"db..org"}}}));
   CHECK(model::drain_time({}).value() == std::chrono::milliseconds(250));
-  CHECK(model::drain_time({{"skep.drain", "0s"}}).value().count() == 0);
-  CHECK_FALSE(model::drain_time({{"skep.drain", "-1s"}}));
+  CHECK(model::drain_time({{"skep.drain-time", "0s"}}).value().count() == 0);
+  CHECK_FALSE(model::drain_time({{"skep.drain-time", "-1s"}}));
 }
 
 TEST_CASE("a service's networks are stored by id, and wrong ones are refused") {
