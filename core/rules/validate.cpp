@@ -606,7 +606,7 @@ Status validate_node_spec(const NodeSpec& spec) {
   Labels labels = spec.labels;
   const auto approval = labels.extract(kRenewalLabel);
   if (approval && approval.mapped() != "true")
-    return refuse("Labels", "skep.renew can only be true");
+    return refuse("Labels", "skep.allow-renewal can only be true");
   return validate_labels("Labels", labels, false);
 }
 

@@ -35,8 +35,8 @@ inline constexpr std::string_view kTaskLabelPrefix = "com.docker.swarm.";
 //
 // Node label: Allows the node to renew a certificate that expired over a year ago. The only value
 // is `true`, and the renewal removes the label.
-// Example: skep.renew=true
-inline constexpr char kRenewalLabel[] = "skep.renew";
+// Example: skep.allow-renewal=true
+inline constexpr char kRenewalLabel[] = "skep.allow-renewal";
 
 // Checks that `name` has 1 to 63 letters, digits, '-', '_' and '.', begins and ends with a letter
 // or digit, and has no "..". An error's message starts with `field`.

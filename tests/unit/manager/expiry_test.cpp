@@ -66,11 +66,11 @@ TEST_CASE_METHOD(ExpiredNode,
 TEST_CASE_METHOD(ExpiredNode, "a year after the expiry, each renewal needs an approval") {
   CHECK(renew(stored(90 + 364)) == "renewed");
   const pki::NodeCredentials old = stored(90 + 366);
-  CHECK_THAT(renew(old), Catch::Contains("--label-add skep.renew=true"));
-  CHECK_FALSE(run(
-      manager->write(UpdateNode{id(2), row(2)->meta.version, {.labels = {{"skep.renew", "no"}}}})));
+  CHECK_THAT(renew(old), Catch::Contains("--label-add skep.allow-renewal=true"));
+  CHECK_FALSE(run(manager->write(
+      UpdateNode{id(2), row(2)->meta.version, {.labels = {{"skep.allow-renewal", "no"}}}})));
   REQUIRE(run(manager->write(
-      UpdateNode{id(2), row(2)->meta.version, {.labels = {{"skep.renew", "true"}}}})));
+      UpdateNode{id(2), row(2)->meta.version, {.labels = {{"skep.allow-renewal", "true"}}}})));
   CHECK(renew(old) == "renewed");
   CHECK_THAT(renew(old), Catch::Contains("over a year ago"));
 }
