@@ -23,7 +23,7 @@ namespace {
 // Removes the labels that a deploy adds, and then `labels` itself if it is empty.
 void drop_own_labels(Json& object) {
   if (!object.contains("labels")) return;
-  for (const char* own : {model::kStackLabel, model::kStackFileLabel, kImageLabel})
+  for (const char* own : {model::kStackLabel, model::kOriginalNameLabel, kImageLabel})
     object["labels"].erase(own);
   if (object["labels"].empty()) object.erase("labels");
 }
@@ -105,7 +105,7 @@ class Exporter {
       read_fields(kFileFields, spec, object);
       object["content"] = model::from_base64(spec.value("Data", "")).value_or("");
       if (object["content"] != "" && to_yaml(object))
-        return define(section, spec.at("Labels").value(model::kStackFileLabel, name), object);
+        return define(section, spec.at("Labels").value(model::kOriginalNameLabel, name), object);
     }
     return define(section, name, {});
   }

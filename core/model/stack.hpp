@@ -17,7 +17,7 @@ namespace skep::model {
 inline constexpr const char* kStackLabel = "com.docker.stack.namespace";
 // Set by skep: The original name of a stack's config or secret, which is stored under a versioned
 // name.
-inline constexpr const char* kStackFileLabel = "skep.stack.file";
+inline constexpr const char* kOriginalNameLabel = "skep.stack.original-name";
 // Service label: Whether the service's Compose file was written for one `machine` or for a `swarm`.
 // On one machine, all tasks that mount a volume see the same data, so skep keeps them on one node.
 // A task is also not stopped for failed health checks until one has passed.

@@ -88,7 +88,7 @@ void version_files(const store::View& view, model::StackChange& change,
   std::map<std::string, std::vector<store::Row<File>>> versions;
   view.each<File>([&](const store::Row<File>& file) {
     if (model::stack_name(file->spec.labels) != change.stack) return;
-    const auto label = file->spec.labels.find(model::kStackFileLabel);
+    const auto label = file->spec.labels.find(model::kOriginalNameLabel);
     versions[label == file->spec.labels.end() ? file->spec.name : label->second].push_back(file);
   });
   const auto each_reference = [&](auto& spec, const auto& visit) {
@@ -103,7 +103,7 @@ void version_files(const store::View& view, model::StackChange& change,
     std::string& name = chosen[wanted.name];
     for (const store::Row<File>& version : versions[wanted.name]) {
       model::Labels labels = version->spec.labels;
-      labels.erase(model::kStackFileLabel);
+      labels.erase(model::kOriginalNameLabel);
       const bool same = version->spec.data == wanted.data && labels == wanted.labels &&
                         version->spec.templating == wanted.templating;
       if (same && !in_use.contains(name)) name = version->spec.name;
@@ -117,7 +117,7 @@ void version_files(const store::View& view, model::StackChange& change,
     name = plain ? wanted.name
                  : version_name<File>(view, wanted.name, versions[wanted.name].size(), taken);
     taken.insert(name);
-    wanted.labels[model::kStackFileLabel] = std::exchange(wanted.name, name);
+    wanted.labels[model::kOriginalNameLabel] = std::exchange(wanted.name, name);
     files.push_back(std::move(wanted));
   }
   for (model::ServiceSpec& spec : change.services) {

@@ -44,7 +44,7 @@ void drop_oldest(store::Draft& draft, const Stack& stack) {
     }
     for (const std::string& name : unused) {
       const store::Row<File> file = draft.by_name<File>(name);
-      if (file && file->spec.labels.contains(model::kStackFileLabel) &&
+      if (file && file->spec.labels.contains(model::kOriginalNameLabel) &&
           model::stack_name(file->spec.labels) == stack.revisions.front()->stack)
         std::ignore = remove_file<File>(draft, file->id);  // it stays if another service uses it
     }

@@ -97,7 +97,7 @@ Status validate_labels(std::string_view field, const Labels& labels, bool reserv
   if (labels.size() > kLabelsMax) return refuse(field, "more than 1024 labels");
   for (const auto& [key, value] : labels) {
     if (key.empty()) return refuse(field, "a label has an empty name");
-    if (!key.starts_with(kReservedPrefix) || key == kStackFileLabel) continue;
+    if (!key.starts_with(kReservedPrefix) || key == kOriginalNameLabel) continue;
     if (std::ranges::count(kKnownReservedLabels, key) == 0) {
       return refuse(field, "label '" + key +
                                "' is in the reserved range skep. and not known; check its "
