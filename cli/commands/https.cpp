@@ -63,7 +63,7 @@ void add_https_setup(const Command& group, const Daemon& daemon) {
 
 void add_https_list(const Command& group, const Daemon& daemon) {
   const Command command =
-      group.command("ls", "List the names, with their certificates and trouble").alias("list");
+      group.command("ls", "List the names, with their certificates and problems").alias("list");
   ListingOptions& options = command.own<ListingOptions>();
   command.flag("-q,--quiet", options.quiet, "Only display names");
   command.list_format(options.format);
@@ -84,7 +84,7 @@ void add_https_list(const Command& group, const Daemon& daemon) {
     }
     const std::vector<Column> columns = {{"NAME", "Name"},         {"SERVICES", "Services"},
                                          {"STATE", "State"},       {"ISSUER", "Issuer"},
-                                         {"EXPIRES", "ExpiresAt"}, {"TROUBLE", "Trouble"}};
+                                         {"EXPIRES", "ExpiresAt"}, {"PROBLEM", "Problem"}};
     SKEP_TRY(print_listing(columns, rows, options));
     return 0;
   });

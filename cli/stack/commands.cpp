@@ -307,19 +307,19 @@ Status find_filled_volumes(const Daemon& daemon, const Json& services) {
 }
 
 // One line for each URL of the services `sites`, from the answer of GET /skep/v1/https. The step is
-// `waiting` while a name is pending and has no trouble.
+// `waiting` while a name is pending and has no problem.
 ProgressStep url_states(const Json& answer, const std::set<std::string>& sites) {
   ProgressStep step{.end = ProgressEnd::succeeded};
   for (const Json& name : array_at(answer, "/Names")) {
-    const std::string state = text_at(name, "/State"), trouble = text_at(name, "/Trouble");
-    const std::string text = !trouble.empty()   ? "needs attention: " + trouble
+    const std::string state = text_at(name, "/State"), problem = text_at(name, "/Problem");
+    const std::string text = !problem.empty()   ? "needs attention: " + problem
                              : state == "valid" ? "has a valid certificate."
                                                 : "is " + state + "; see `skep https ls`.";
     for (const Json& route : array_at(name, "/Routes")) {
       if (!sites.contains(text_at(route, "/Service"))) continue;
       step.lines.push_back(
           {"https://" + text_at(name, "/Name") + text_at(route, "/Path"), text, {}});
-      if (state == "pending" && trouble.empty()) step.end = ProgressEnd::waiting;
+      if (state == "pending" && problem.empty()) step.end = ProgressEnd::waiting;
     }
   }
   return step;

@@ -145,7 +145,7 @@ Rollout::Verdict Rollout::judge(const Json& service, const Json& tasks, Watched&
   const int64_t monitor_ns = integer_at(service, "/Spec/UpdateConfig/Monitor");
   const bool is_young = now - watched.since <
                         (monitor_ns > 0 ? model::Nanoseconds(monitor_ns) : kStackMonitorDefault);
-  // A site's running tasks and the proxy apply a new label skep.https, and may then report trouble.
+  // A site's running tasks and the proxy apply a new label skep.https, and may then report a problem.
   const bool is_changed_site =
       watched.changed && !text_at(service, "/Spec/Labels/skep.https").empty();
   const bool goes_on =

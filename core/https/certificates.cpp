@@ -19,7 +19,7 @@ using model::Certificate;
 constexpr int kWaitMinutes[] = {1, 4, 16, 64, 256};
 constexpr uint32_t kOrdersWhenLimited = 4;
 constexpr model::Nanoseconds kOrderTimeMax = std::chrono::minutes(5);
-constexpr size_t kTroubleBytesMax = 600;
+constexpr size_t kProblemBytesMax = 600;
 
 model::Nanoseconds wait_after(uint32_t orders) {
   const size_t step = std::min<size_t>(orders, std::size(kWaitMinutes));
@@ -72,7 +72,7 @@ Status set_up(store::Draft& draft, const model::HttpsChange& change) {
   });
   for (Certificate& one : moved) {
     one.orders = 0;
-    one.trouble.clear();
+    one.problem.clear();
     draft.put(std::move(one));
   }
   cluster.https = change.settings;
@@ -157,7 +157,7 @@ model::WallTime next_order_at(const Certificate& certificate, model::WallTime no
   return certificate.ordered_at + wait;
 }
 
-std::string proxy_trouble(const store::View& view) {
+std::string proxy_problem(const store::View& view) {
   bool runs = false;
   model::TaskStatus last;
   if (const store::Row<model::Service> proxy = view.service_by_name(kProxyService)) {
@@ -176,7 +176,7 @@ std::string proxy_trouble(const store::View& view) {
 
 std::set<std::string> due_hosts(const store::View& view, model::WallTime now) {
   std::set<std::string> due;
-  const bool answers_challenges = proxy_trouble(view).empty();
+  const bool answers_challenges = proxy_problem(view).empty();
   for (const Route& route : routes(view)) {
     const std::string issuer = issuer_for(view.cluster()->https, route.host);
     if (issuer.empty() || !needs_certificate(view, route.host, now)) continue;
@@ -207,16 +207,16 @@ Result<model::Nanoseconds> begin_order(store::Draft& draft, const std::string& h
   if (!due_hosts(draft, now).contains(host))
     return fail(ErrorKind::conflict, "no order for " + host + " is due");
   Certificate ordered = row_for(draft, {host}, "", ids);
-  if (++ordered.orders == 1) ordered.trouble.clear();
+  if (++ordered.orders == 1) ordered.problem.clear();
   ordered.ordered_at = now;
   draft.put(ordered);
   return std::min(wait_after(ordered.orders) * 9 / 10, kOrderTimeMax);
 }
 
-void note_trouble(store::Draft& draft, const std::string& host, const Error& why,
+void note_problem(store::Draft& draft, const std::string& host, const Error& why,
                   model::IdSource& ids) {
   Certificate failed = row_for(draft, {host}, "", ids);
-  failed.trouble = model::printable(why.message.substr(0, kTroubleBytesMax));
+  failed.problem = model::printable(why.message.substr(0, kProblemBytesMax));
   if (why.kind == ErrorKind::exhausted) failed.orders = std::max(failed.orders, kOrdersWhenLimited);
   draft.put(std::move(failed));
 }

@@ -31,7 +31,7 @@ bool needs_certificate(const store::View& view, const std::string& host, model::
 model::WallTime next_order_at(const model::Certificate& certificate, model::WallTime now);
 
 // Why no proxy runs, as a sentence. Empty if one does.
-std::string proxy_trouble(const store::View& view);
+std::string proxy_problem(const store::View& view);
 
 // The hosts for which the leader should get a certificate now.
 std::set<std::string> due_hosts(const store::View& view, model::WallTime now);
@@ -47,7 +47,7 @@ Result<model::Nanoseconds> begin_order(store::Draft& draft, const std::string& h
 
 // Records why `host` got no certificate. The kind `exhausted` means that the CA limits our rate,
 // and makes the next order wait for at least an hour.
-void note_trouble(store::Draft& draft, const std::string& host, const Error& why,
+void note_problem(store::Draft& draft, const std::string& host, const Error& why,
                   model::IdSource& ids);
 
 // Carries out a request. Errors: invalid for bad settings; not_found for an unknown name.

@@ -1,4 +1,4 @@
-// Explains each name's trouble, beginning with what the user must mend first.
+// Explains each name's problem, beginning with what the user must mend first.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/https/names.hpp"
 
@@ -31,7 +31,7 @@ std::string setup_advice(const model::HttpsSettings& settings, const std::string
       model::join(domains, " --private-domain "));
 }
 
-std::string certificate_trouble(const store::View& view, const std::string& host,
+std::string certificate_problem(const store::View& view, const std::string& host,
                                 model::WallTime now) {
   const store::Row<model::Certificate> held = certificate_for(view, host);
   if (held && held->issuer == model::kOwnIssuer) {
@@ -45,42 +45,42 @@ std::string certificate_trouble(const store::View& view, const std::string& host
     const bool agrees = held->not_before <= now + std::chrono::hours(1) && now < held->not_after;
     return agrees ? "" : "this manager's clock disagrees with the CA's; set it right";
   }
-  if (!held || held->trouble.empty()) return "";
+  if (!held || held->problem.empty()) return "";
   const model::WallTime next = next_order_at(*held, now);
-  if (!next) return held->trouble;
-  return fmt::format("{}; the next order is in {} min", held->trouble,
+  if (!next) return held->problem;
+  return fmt::format("{}; the next order is in {} min", held->problem,
                      std::chrono::ceil<std::chrono::minutes>(next - now).count());
 }
 
 // Why a running proxy may not serve `site` with the stored routes and certificates; else empty.
-std::string route_trouble(const store::View& view, const model::Service& site) {
+std::string route_problem(const store::View& view, const model::Service& site) {
   if (site.virtual_ips.empty())
     return "service " + site.name +
            " has no virtual IP; attach it to an overlay network that has free addresses";
   const store::Row<model::Service> proxy = view.service_by_name(kProxyService);
   if (!proxy) return "";
-  std::string trouble;
+  std::string problem;
   view.each_task_of_service(proxy->id, [&](const store::Row<model::Task>& task) {
     if (!task->wanted() || task->status.state != model::TaskState::running) return;
     const auto is_joined = [&](const model::NetworkAddress& one) {
       return model::address_on(task->addresses, one.network) != nullptr;
     };
     if (task->status.error.ends_with(model::kReloadRejected)) {
-      trouble =
+      problem =
           "the proxy gets no new names or certificates, because HAProxy rejects them; see "
           "`skep service logs " +
           proxy->name + "`";
     } else if (task->spec_version == proxy->spec_version) {
       if (std::ranges::none_of(site.virtual_ips, is_joined))
-        trouble = "the network of service " + site.name + " has no address left for the proxy";
+        problem = "the network of service " + site.name + " has no address left for the proxy";
     } else if (proxy->rollout && proxy->rollout->phase == model::Rollout::Phase::paused) {
-      trouble =
+      problem =
           "the proxy gets no new names or certificates, because its update has failed; see "
           "`skep service ps " +
           proxy->name + "`";
     }
   });
-  return trouble;
+  return problem;
 }
 
 // Whether the proxy is new, and all its tasks are still starting, without an error.
@@ -95,7 +95,7 @@ bool proxy_is_starting(const store::View& view, model::WallTime now) {
   return all > 0 && starting == all;
 }
 
-// Adds to each name's trouble the first of its ports on which a running task doesn't listen.
+// Adds to each name's problem the first of its ports on which a running task doesn't listen.
 void add_closed_ports(const store::View& view, std::vector<NameState>& names) {
   std::map<model::ServiceId, std::string> warnings;  // of each site's newest task that has one
   for (const auto& site : view.tagged<model::Service>(store::kHttpsTag)) {
@@ -112,7 +112,7 @@ void add_closed_ports(const store::View& view, std::vector<NameState>& names) {
     for (const Route& route : one.routes) {
       if (!model::is_among(std::to_string(route.port), warnings[route.service->id])) continue;
       model::append_item(
-          one.trouble, "; ",
+          one.problem, "; ",
           fmt::format("a task of {} doesn't listen on port {}, or only on 127.0.0.1; "
                       "the label skep.https needs the port inside the container",
                       route.service->name, route.port));
@@ -130,14 +130,14 @@ std::vector<NameState> name_states(const store::View& view, model::WallTime now)
     names.back().routes.push_back(std::move(route));
   }
   const bool is_starting = proxy_is_starting(view, now);
-  const std::string of_proxy = is_starting ? "" : proxy_trouble(view);
+  const std::string of_proxy = is_starting ? "" : proxy_problem(view);
   std::set<model::CertificateId> used;
   for (NameState& one : names) {
-    one.trouble = certificate_trouble(view, one.name, now);
-    if (!of_proxy.empty()) one.trouble = of_proxy + (one.trouble.empty() ? "" : "; ") + one.trouble;
+    one.problem = certificate_problem(view, one.name, now);
+    if (!of_proxy.empty()) one.problem = of_proxy + (one.problem.empty() ? "" : "; ") + one.problem;
     for (const Route& route : one.routes) {
-      if (const std::string why = route_trouble(view, *route.service); !why.empty())
-        one.trouble = why;
+      if (const std::string why = route_problem(view, *route.service); !why.empty())
+        one.problem = why;
     }
     const store::Row<model::Certificate> held = certificate_for(view, one.name);
     if (!held || !view.get(held->secret)) continue;

@@ -12,7 +12,7 @@ struct NameState {
   std::string issuer{};         // "acme", "private" or "own"; empty without a certificate
   model::WallTime expires_at{};
   std::string_view state = "pending";  // or "valid", "expired"; without routes, "unused"
-  std::string trouble{};               // a sentence; empty if all is well, or just takes a moment
+  std::string problem{};               // a sentence; empty if all is well, or just takes a moment
 };
 
 // The names that services have, and those of the imported certificates that serve none; sorted.

@@ -25,7 +25,7 @@ struct Certificate {
   WallTime ordered_at{};       // when the last order began
   uint32_t orders = 0;         // begun since `stored_at`
   bool renewal_asked = false;  // by `skep https renew`
-  std::string trouble{};       // why the last try failed; may quote the CA
+  std::string problem{};       // why the last try failed; may quote the CA
   SecretId secret{};           // with the chain and the key; none until one was issued
   bool operator==(const Certificate&) const = default;
 };

@@ -220,7 +220,7 @@ class HttpsProxy final : public Module {
     model::Service service =
         present ? *present : model::Service{.id = {ids_.next()}, .name = spec.name};
     const auto ports = allocator::allocate_ports(draft, service.id, spec);
-    lacks_ports_ = !ports;  // https::proxy_trouble() tells the user
+    lacks_ports_ = !ports;  // https::proxy_problem() tells the user
     if (!ports) return;
     service.ports = *ports;
     spec.task.container.configs.clear();

@@ -270,7 +270,7 @@ class Assessment {
       if (++count <= kNamesShownMax)
         model::append_item(text, ", ", one.name + (one.expires_at ? " until " + day : " pending"));
       const bool expired = one.state == "expired";
-      if (one.trouble.empty() && !expired) continue;
+      if (one.problem.empty() && !expired) continue;
       const model::Service& service = *one.routes.back().service;
       const std::string what = expired          ? " has an expired certificate"
                                : one.expires_at ? " needs attention"
@@ -279,7 +279,7 @@ class Assessment {
                                   Check::https,
                                   {"service", service.id.str(), service.name},
                                   one.name + what,
-                                  one.trouble});
+                                  one.problem});
     }
     return count > kNamesShownMax ? fmt::format("{} and {} more", text, count - kNamesShownMax)
                                   : text;

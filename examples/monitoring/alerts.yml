@@ -115,9 +115,9 @@ groups:
         annotations:
           summary: "No backup covers {{ $value }} of the volumes. `skep backup volumes` lists them."
 
-      - alert: SkepHttpsTrouble
-        expr: max by (name) (skep_https_trouble) > 0
+      - alert: SkepHttpsProblem
+        expr: max by (name) (skep_https_problem) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "The site {{ $labels.name }} has trouble with its certificate or the proxy. `skep https ls` says why."
+          summary: "The site {{ $labels.name }} has a problem with its certificate or the proxy. `skep https ls` says why."

@@ -52,7 +52,7 @@ def test_the_bundled_acme_client_and_proxy_serve_a_site(one, tmp_path):
         one.run("date -s", f"@{time.time()}")
         one.skep(f"https setup --agree-tos {ca.flags}")
         create_site(one, "shop", "shop.test")
-        patiently(lambda: "{State} {Trouble}".format_map(listed(one, "shop.test")), "valid ")
+        patiently(lambda: "{State} {Problem}".format_map(listed(one, "shop.test")), "valid ")
     (tmp_path / "root.pem").write_text(ca.root)
     patiently(lambda: curl("--cacert", tmp_path / "root.pem", "--connect-to", f"::{one.address}:", "https://shop.test/who"),
               Matching("^2.4.34"))

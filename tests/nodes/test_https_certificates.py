@@ -24,8 +24,8 @@ def ca(marked_cluster, tmp_path_factory):
         yield pebble
 
 
-def wait_for_trouble(name, pattern):
-    eventually(lambda: listed(node1, name)["Trouble"], Matching(pattern), within_s=90)
+def wait_for_problem(name, pattern):
+    eventually(lambda: listed(node1, name)["Problem"], Matching(pattern), within_s=90)
 
 
 def test_the_guide_is_followed(ca, tmp_path):
@@ -63,7 +63,7 @@ def test_a_name_that_points_elsewhere_is_ordered_once_it_is_corrected(ca, tmp_pa
     with background(*FROM_OUTSIDE, "busybox", "httpd", "-f", "-h", tmp_path):
         eventually(lambda: curl(OUTSIDE))
         create_site(node1, "moved", "moved.test")
-        wait_for_trouble("moved.test", f"points to {OUTSIDE}, where another server answers")
+        wait_for_problem("moved.test", f"points to {OUTSIDE}, where another server answers")
         assert node1.skep("status", check=False) == Matching("^https +warning +moved.test has no certificate: the name points")
         assert ca.orders() == before
         point("moved.test", node3.address)
@@ -83,7 +83,7 @@ def test_an_order_that_the_ca_refuses_waits_with_the_reason(ca):
     point("closed.test", node2.address)
     curl("127.0.0.1:8055/add-a", "-d", f'{{"host": "closed.test", "addresses": ["{OUTSIDE}"]}}')  # only for the CA
     create_site(node1, "closed", "closed.test")
-    wait_for_trouble("closed.test", "^the CA says: .*connection refused; the next order is in 1 min")
+    wait_for_problem("closed.test", "^the CA says: .*connection refused; the next order is in 1 min")
     assert ca.orders() == before + 1 and "the order for closed.test failed" in node1.leader().log.read_text()
     node1.skep("service rm closed")
 
@@ -92,13 +92,13 @@ def test_an_order_that_the_ca_refuses_waits_with_the_reason(ca):
 def test_a_ca_that_is_down_or_limits_us_is_reported_and_sites_go_on(ca, tmp_path):
     old = served("shop.example.com", ca.root)
     node1.skep("https setup --agree-tos", *ca.flags.replace("14000", "14001").split())
-    wait_for_trouble("shop.example.com", "^the leader can't reach the CA: Could")
+    wait_for_problem("shop.example.com", "^the leader can't reach the CA: Could")
     (tmp_path / "dir").write_text("HTTP/1.0 429 Limit\r\nContent-Type: application/problem+json\r\nContent-Length: 70\r\n\r\n" +
                                   '{"type":"urn:ietf:params:acme:error:rateLimited","detail":"too many"}'.ljust(70))
     with background(*FROM_OUTSIDE, *"openssl s_server -HTTP -port 14001 -cert".split(), ca.tls[0], "-key", ca.tls[1], cwd=tmp_path):
-        wait_for_trouble("shop.example.com", "^the CA says: too many")
+        wait_for_problem("shop.example.com", "^the CA says: too many")
     node1.skep(f"https setup --agree-tos {ca.flags}")
-    assert listed(node1, "shop.example.com")["Trouble"] == "" and served("shop.example.com", ca.root) == old
+    assert listed(node1, "shop.example.com")["Problem"] == "" and served("shop.example.com", ca.root) == old
 
 
 @after(test_the_guide_is_followed)

@@ -44,7 +44,7 @@ class HttpsScript {
         text += " " + to.service->name + ":" + std::to_string(to.port) + to.path;
       text += " " + std::string(one.state) + (one.issuer.empty() ? "" : " " + one.issuer);
       if (https::due_hosts(world.store(), now).contains(one.name)) text += " DUE";
-      text += (one.trouble.empty() ? "" : ": " + one.trouble) + "\n";
+      text += (one.problem.empty() ? "" : ": " + one.problem) + "\n";
     }
     return text;
   }
@@ -57,7 +57,7 @@ class HttpsScript {
     if (verb == "order") SKEP_TRY(world.ask(https::begin_order, name, world.ids(), now));
     if (verb == "fail" || verb == "limit") {
       const Error why{verb == "fail" ? ErrorKind::denied : ErrorKind::exhausted, "refused"};
-      world.ask(https::note_trouble, name, why, world.ids());
+      world.ask(https::note_problem, name, why, world.ids());
     }
     model::HttpsChange change{.keys = {.thumbprint = "print"}, .name = name};
     if (verb == "setup") {

@@ -179,7 +179,7 @@ void fields(auto& visit, Is<model::Certificate> auto& value) {
   SKEP_FIELD_AS(ordered_at, ordered_at_unix_ns);
   SKEP_FIELD(orders);
   SKEP_FIELD(renewal_asked);
-  SKEP_FIELD(trouble);
+  SKEP_FIELD(problem);
   visit(OrNone{value.secret}, SKEP_WIRE(secret));
 }
 

@@ -128,8 +128,8 @@ void add_cluster_metrics(Exposition& out, const store::View& store) {
         MetricLabels().with("name", one.name),
         {{"skep_https_certificate_expiry_timestamp_seconds", one.expires_at.unix_ns / 1'000'000'000,
           "When the name's certificate expires; 0 if it has none."},
-         {"skep_https_trouble", !one.trouble.empty(),
-          "1 if `skep https ls` shows trouble for the name."}});
+         {"skep_https_problem", !one.problem.empty(),
+          "1 if `skep https ls` shows a problem for the name."}});
   }
 }
 

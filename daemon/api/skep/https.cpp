@@ -39,7 +39,7 @@ std::string https_json(const store::View& view, model::WallTime now) {
   for (const https::NameState& one : https::name_states(view, now)) {
     nlohmann::json& row = json["Names"].emplace_back();
     row = {{"Name", one.name},       {"Issuer", one.issuer}, {"State", std::string(one.state)},
-           {"Trouble", one.trouble}, {"ExpiresAt", nullptr}, {"Routes", nlohmann::json::array()}};
+           {"Problem", one.problem}, {"ExpiresAt", nullptr}, {"Routes", nlohmann::json::array()}};
     if (one.expires_at) row["ExpiresAt"] = model::time_text(one.expires_at);
     for (const https::Route& to : one.routes)
       row["Routes"].push_back(

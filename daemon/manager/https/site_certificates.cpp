@@ -86,7 +86,7 @@ asio::awaitable<void> SiteCertificates::obtain(Alive alive, AcmeJob job, int tri
   if (alive.expired()) co_return;
   if (!made && made.error().kind != ErrorKind::cancelled) {
     queue_.post([this, host = job.host, why = made.error()](store::Draft& draft) {
-      https::note_trouble(draft, host, why, ids_);
+      https::note_problem(draft, host, why, ids_);
       return Status();
     });
   }

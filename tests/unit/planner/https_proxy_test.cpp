@@ -70,10 +70,10 @@ TEST_CASE_METHOD(ProxyWorld, "a site on a full network doesn't keep a new proxy 
   report(first_task, model::TaskState::failed);
   settle();
   CHECK(proxy_task().addresses.size() == 1);
-  CHECK(https::name_states(store(), now()).at(1).trouble.ends_with("left for the proxy"));
+  CHECK(https::name_states(store(), now()).at(1).problem.ends_with("left for the proxy"));
   create(site("c", "full", 0));
   CHECK(
-      https::name_states(store(), now()).at(2).trouble.starts_with("service c has no virtual IP"));
+      https::name_states(store(), now()).at(2).problem.starts_with("service c has no virtual IP"));
   REQUIRE(scale(crowd, 1));
   settle();
   CHECK(proxy_task().addresses.size() == 2);
@@ -125,7 +125,7 @@ TEST_CASE_METHOD(ProxyWorld, "a running task drains for longer once its service 
   CHECK(store().spec_of(*tasks(id)[0])->settings.drain_time == std::chrono::seconds(2));
 }
 
-TEST_CASE_METHOD(ProxyWorld, "a running task learns a new port, and only its name is in trouble") {
+TEST_CASE_METHOD(ProxyWorld, "a running task learns a new port, and only its name has a problem") {
   model::ServiceSpec spec = site("a", "a");
   spec.labels["skep.https"] = "a.test:80,b.test:8080";
   REQUIRE(update(first_site, spec));
@@ -134,8 +134,8 @@ TEST_CASE_METHOD(ProxyWorld, "a running task learns a new port, and only its nam
   model::TaskStatus status = task.status;
   status.error = std::string(model::kSitePortsClosed) + " 8080";
   report_status(task, status);
-  CHECK_THAT(https::name_states(store(), now()).at(0).trouble, !Catch::Contains("listen"));
-  CHECK_THAT(https::name_states(store(), now()).at(1).trouble, Catch::Contains("on port 8080"));
+  CHECK_THAT(https::name_states(store(), now()).at(0).problem, !Catch::Contains("listen"));
+  CHECK_THAT(https::name_states(store(), now()).at(1).problem, Catch::Contains("on port 8080"));
 }
 
 TEST_CASE_METHOD(ProxyWorld, "a site without a virtual IP is told what it needs") {
@@ -153,9 +153,9 @@ TEST_CASE_METHOD(ProxyWorld, "a list of clients that wouldn't protect a site is 
   CHECK(add_service(limited));
 }
 
-TEST_CASE_METHOD(ProxyWorld, "a name is in trouble while a failed update keeps an old proxy") {
+TEST_CASE_METHOD(ProxyWorld, "a name has a problem while a failed update keeps an old proxy") {
   const auto is_reported = [&] {
-    return https::name_states(store(), now()).at(0).trouble.starts_with("the proxy gets no new");
+    return https::name_states(store(), now()).at(0).problem.starts_with("the proxy gets no new");
   };
   edit(node(0), [](model::Node& one) { one.description.engine_version = "99"; });
   CHECK(!is_reported());

@@ -16,26 +16,26 @@ interface HttpsName {
   Issuer: string;
   ExpiresAt: string | null;
   State: keyof typeof TONES;
-  Trouble: string;
+  Problem: string;
 }
 
-const Certificate = ({ State, Trouble, ExpiresAt, Issuer }: HttpsName) => (
+const Certificate = ({ State, Problem, ExpiresAt, Issuer }: HttpsName) => (
   <>
-    <Badge tone={Trouble && State !== "expired" ? "warning" : TONES[State]} text={State} />{" "}
+    <Badge tone={Problem && State !== "expired" ? "warning" : TONES[State]} text={State} />{" "}
     {ExpiresAt && (
       <small>
         <time title={ExpiresAt}>{State === "expired" ? ago(ExpiresAt) : `expires ${fromNow(ExpiresAt)}`}</time>,{" "}
         {ISSUERS[Issuer]}
       </small>
     )}
-    <div>{Trouble && <Message text={Trouble} />}</div>
+    <div>{Problem && <Message text={Problem} />}</div>
   </>
 );
 
-/** The names that lead to these services, beginning with those in trouble. Renders nothing if there are none. */
+/** The names that lead to these services, beginning with those with a problem. Renders nothing if there are none. */
 export function HttpsNames({ services }: { services: Service[] }) {
   const { data, error } = useGet<{ Names: HttpsName[] }>("/skep/v1/https", {
-    // A new certificate is a new secret, and new trouble is a problem of the cluster.
+    // A new certificate is a new secret, and a name's problem is also the cluster's.
     version: JSON.stringify([cluster.listsVersion, cluster.status.Problems.filter(({ Check }) => Check === "https")]),
     poll: true,
   });
@@ -46,7 +46,7 @@ export function HttpsNames({ services }: { services: Service[] }) {
     <Section title="HTTPS">
       <Failure error={error} />
       <Table
-        rows={byName(names).sort((a, b) => Number(!a.Trouble) - Number(!b.Trouble))}
+        rows={byName(names).sort((a, b) => Number(!a.Problem) - Number(!b.Problem))}
         id={({ Name }) => Name}
         step={10}
         empty={null}
