@@ -30,7 +30,8 @@ model::Nanoseconds wait_after(uint32_t orders) {
 Certificate row_for(const store::View& view, const std::vector<std::string>& hosts,
                     const std::string& issuer, model::IdSource& ids) {
   for (const auto& one : view.tagged<Certificate>(store::https_host_tag(hosts.front()))) {
-    if (one->hosts == hosts && (one->issuer == model::kOwnIssuer) == (issuer == model::kOwnIssuer))
+    if (one->hosts == hosts &&
+        (one->issuer == model::kImportedIssuer) == (issuer == model::kImportedIssuer))
       return *one;
   }
   return {.id = {ids.next()}, .hosts = hosts};
@@ -85,7 +86,7 @@ Status store_certificate(store::Draft& draft, const model::HttpsChange& made, mo
                          model::WallTime now) {
   if (made.hosts.empty())
     return fail(ErrorKind::invalid, "the certificate has no host among its alternative names");
-  if (made.issuer == model::kOwnIssuer && (now < made.not_before || made.not_after <= now))
+  if (made.issuer == model::kImportedIssuer && (now < made.not_before || made.not_after <= now))
     return fail(ErrorKind::invalid, "the certificate has expired, or isn't valid yet");
   const Certificate old = row_for(draft, made.hosts, made.issuer, ids);
   Certificate next{old.id, old.meta, made.hosts, made.issuer, made.not_before, made.not_after, now};
@@ -99,7 +100,7 @@ Status store_certificate(store::Draft& draft, const model::HttpsChange& made, mo
 
 Status ask_for_renewal(store::Draft& draft, const std::string& host) {
   const store::Row<Certificate> found = certificate_for(draft, host);
-  if (!found || found->issuer == model::kOwnIssuer)
+  if (!found || found->issuer == model::kImportedIssuer)
     return fail(ErrorKind::not_found, "skep orders no certificate for " + model::printable(host));
   Certificate asked = *found;
   asked.renewal_asked = true;
@@ -109,11 +110,11 @@ Status ask_for_renewal(store::Draft& draft, const std::string& host) {
 }
 
 Status remove_own(store::Draft& draft, const std::string& name) {
-  auto own = draft.tagged<Certificate>(store::https_host_tag(name));
-  std::erase_if(own, [](const auto& one) { return one->issuer != model::kOwnIssuer; });
-  if (own.empty())
+  auto imported = draft.tagged<Certificate>(store::https_host_tag(name));
+  std::erase_if(imported, [](const auto& one) { return one->issuer != model::kImportedIssuer; });
+  if (imported.empty())
     return fail(ErrorKind::not_found, "no imported certificate lists " + model::printable(name));
-  for (const auto& one : own) erase_certificate(draft, *one);
+  for (const auto& one : imported) erase_certificate(draft, *one);
   return {};
 }
 
@@ -140,7 +141,7 @@ std::string issuer_for(const model::HttpsSettings& settings, const std::string& 
 
 bool needs_certificate(const store::View& view, const std::string& host, model::WallTime now) {
   const store::Row<Certificate> held = certificate_for(view, host);
-  if (held && held->issuer == model::kOwnIssuer) return false;
+  if (held && held->issuer == model::kImportedIssuer) return false;
   if (!held || !view.get(held->secret) || held->renewal_asked) return true;
   if (held->issuer != issuer_for(view.cluster()->https, host)) return true;
   // The private CA has signed it while the leader's clock was ahead.
@@ -191,7 +192,8 @@ std::vector<store::Row<Certificate>> useless(const store::View& view, model::Wal
   std::vector<store::Row<Certificate>> found;
   view.each<Certificate>([&](const store::Row<Certificate>& one) {
     if (one->issuer != model::kPrivateIssuer && now < one->not_after) return;
-    if (one->issuer == model::kOwnIssuer || now - one->ordered_at < wait_after(UINT32_MAX)) return;
+    if (one->issuer == model::kImportedIssuer || now - one->ordered_at < wait_after(UINT32_MAX))
+      return;
     if (view.tagged<model::Service>(store::https_host_tag(one->hosts[0])).empty())
       found.push_back(one);
   });

@@ -34,7 +34,7 @@ std::string setup_advice(const model::HttpsSettings& settings, const std::string
 std::string certificate_problem(const store::View& view, const std::string& host,
                                 model::WallTime now) {
   const store::Row<model::Certificate> held = certificate_for(view, host);
-  if (held && held->issuer == model::kOwnIssuer) {
+  if (held && held->issuer == model::kImportedIssuer) {
     const auto notice = std::min(kOwnNotice, (held->not_after - held->not_before) / 3);
     if (view.get(held->secret) && held->not_after - now > notice) return "";
     return "skep can't renew an imported certificate; replace it with `skep https import`";
@@ -148,7 +148,7 @@ std::vector<NameState> name_states(const store::View& view, model::WallTime now)
   }
   add_closed_ports(view, names);
   view.each<model::Certificate>([&](const store::Row<model::Certificate>& one) {
-    if (one->issuer == model::kOwnIssuer && !used.contains(one->id))
+    if (one->issuer == model::kImportedIssuer && !used.contains(one->id))
       names.push_back({one->hosts[0], {}, one->issuer, one->not_after, "unused"});
   });
   std::ranges::stable_sort(names, {}, &NameState::name);

@@ -9,7 +9,7 @@ namespace skep::https {
 struct NameState {
   std::string name;
   std::vector<Route> routes{};  // none: only an imported certificate lists the name
-  std::string issuer{};         // "acme", "private" or "own"; empty without a certificate
+  std::string issuer{};         // "acme", "private" or "imported"; empty without a certificate
   model::WallTime expires_at{};
   std::string_view state = "pending";  // or "valid", "expired"; without routes, "unused"
   std::string problem{};               // a sentence; empty if all is well, or just takes a moment

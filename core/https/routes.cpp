@@ -44,7 +44,7 @@ std::vector<Route> routes(const store::View& view) {
 
 store::Row<model::Certificate> certificate_for(const store::View& view, const std::string& host) {
   const auto rank = [](const model::Certificate& one) {
-    return std::pair(one.issuer == model::kOwnIssuer, one.not_after);
+    return std::pair(one.issuer == model::kImportedIssuer, one.not_after);
   };
   store::Row<model::Certificate> best;
   for (const std::string& name : {host, "*." + host.substr(host.find('.') + 1)}) {

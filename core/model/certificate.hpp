@@ -8,7 +8,7 @@ namespace skep::model {
 
 // The values of Certificate::issuer for one that an administrator has imported, and for one that
 // the private CA has signed.
-inline constexpr const char* kOwnIssuer = "own";
+inline constexpr const char* kImportedIssuer = "imported";
 inline constexpr const char* kPrivateIssuer = "private";
 
 using CertificateId = Id<struct CertificateTag>;
@@ -17,7 +17,7 @@ using CertificateId = Id<struct CertificateTag>;
 struct Certificate {
   CertificateId id{};
   Meta meta{};
-  std::vector<std::string> hosts{};  // sorted; only an own one has several, or a wildcard
+  std::vector<std::string> hosts{};  // sorted; only an imported one has several, or a wildcard
   std::string issuer{};              // see above, or an ACME directory's URL; empty: none yet
   WallTime not_before{};             // these two are by the issuer's clock
   WallTime not_after{};

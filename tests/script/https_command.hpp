@@ -66,7 +66,7 @@ class HttpsScript {
     } else if (verb == "issue" || verb == "import") {
       change.kind = Kind::store;
       change.hosts = model::split(name, ',');
-      change.issuer = verb == "import" ? model::kOwnIssuer
+      change.issuer = verb == "import" ? model::kImportedIssuer
                                        : https::issuer_for(world.store().cluster()->https, name);
       change.not_before = change.issuer == model::kPrivateIssuer ? now : world.now();
       change.not_after = change.not_before + model::parse_duration(more).value();

@@ -87,7 +87,7 @@ Result<model::HttpsChange> https_setup(const model::Cluster& cluster, const Requ
 }
 
 Result<model::HttpsChange> https_import(const model::Cluster&, const Request& request) {
-  return pki::read_site(request.body, model::kOwnIssuer);
+  return pki::read_site(request.body, model::kImportedIssuer);
 }
 
 template <model::HttpsChange::Kind kKind>

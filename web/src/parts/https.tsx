@@ -8,7 +8,7 @@ import { Badge, Failure, href, Message, Section } from "./basics";
 import { Table } from "./lists";
 
 const TONES = { pending: "busy", valid: "ok", expired: "critical", unused: "idle" } as const;
-const ISSUERS: Record<string, string> = { acme: "ACME", private: "private CA", own: "imported" };
+const ISSUERS: Record<string, string> = { acme: "ACME", private: "private CA", imported: "imported" };
 
 interface HttpsName {
   Name: string;
