@@ -295,7 +295,7 @@ void add_traffic_metrics(Exposition& out, const netcheck::Traffic& traffic) {
     // Prometheus's rate() would mistake a decrease for a restart.
     if (table.evicted)
       out.add(labels,
-              {{"skep_flows_evicted", *table.evicted, "Entries dropped for lack of room."}});
+              {{"skep_flows_evicted_total", *table.evicted, "Entries dropped for lack of room."}});
   }
 }
 
