@@ -86,7 +86,7 @@ Answer unary_call(const Client& client, const std::string& path, const std::stri
   grpc_completion_queue* const queue = grpc_completion_queue_create_for_pluck(nullptr);
   const grpc_slice method = grpc_slice_from_copied_string(path.c_str());
   grpc_call* const call = grpc_channel_create_call(channel, nullptr, 0, queue, method, nullptr,
-                                                   in_ms(client.timeout.count() * 1000), nullptr);
+                                                   in_ms(client.timeout.count()), nullptr);
   grpc_slice bytes = grpc_slice_from_copied_buffer(request.data(), request.size());
   grpc_byte_buffer* const sent = grpc_raw_byte_buffer_create(&bytes, 1);
   grpc_byte_buffer* received = nullptr;

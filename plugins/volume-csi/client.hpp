@@ -38,7 +38,8 @@ inline constexpr Feature kGrowingOnNode{"Node/NodeGetCapabilities", 3};
 // is unknown whether the call took effect.
 struct Client {
   std::string socket;
-  std::chrono::seconds timeout{};  // for each call; the deadline of skep's operation applies too
+  // For each call. The deadline of skep's operation applies too.
+  std::chrono::milliseconds timeout{};
 
   // Calls a method such as "Node/NodeGetInfo". No error message contains one of the `secrets`.
   template <class Reply = csi::Empty, class Request = csi::Empty>

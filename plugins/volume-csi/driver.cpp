@@ -30,7 +30,7 @@ constexpr const char* kConfigSchema = R"({
     "multi_node": {"type": "boolean", "default": false,
                    "description": "several nodes can mount a volume at a time"},
     "name_prefix": {"type": "string", "description": "for the volumes' names in the storage"},
-    "timeout_s": {"type": "integer", "minimum": 1, "maximum": 120, "default": 120}
+    "timeout_ms": {"type": "integer", "minimum": 1, "maximum": 120000, "default": 120000}
   }
 })";
 
@@ -69,7 +69,7 @@ class CsiVolumes final : public sdk::VolumeDriver {
       if (socket.size() >= sizeof(sockaddr_un::sun_path))
         throw Failure(SKEP_E_INVALID,
                       "\"config." + field + "\" needs a shorter path than " + socket);
-      return Client{socket, std::chrono::seconds(config.integer("timeout_s", 120))};
+      return Client{socket, std::chrono::milliseconds(config.integer("timeout_ms", 120000))};
     };
     node_ = client("socket", "csi.sock");
     controller_ = client("controller_socket", node_.socket);

@@ -49,7 +49,7 @@ def remove_all():
 
 
 def test_a_task_waits_for_the_plugin_and_its_volume_follows_a_drain():
-    csi.load_driver("timeout_s = 5")
+    csi.load_driver("timeout_ms = 5000")
     node1.set_availability(node1, "pause")
     service()
     node1.wait_for_task("db", "a volume driver isn't ready on 1 node")
