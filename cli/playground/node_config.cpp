@@ -64,7 +64,6 @@ level = "info"
 path = {}
 [plugins.runtime-containerd.config]
 address = {}
-namespace = "k8s.io"
 [plugins.net-bridge]
 path = {}
 [plugins.net-bridge.config]

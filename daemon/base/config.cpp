@@ -431,8 +431,7 @@ Status read(const toml::table& root, std::string_view origin, Config& config) {
 
 Config default_config() {
   Config config;
-  config.plugins["runtime-containerd"] = {"runtime-containerd", "runtime-containerd.so", "",
-                                          R"({"namespace": "k8s.io"})"};
+  config.plugins["runtime-containerd"] = {"runtime-containerd", "runtime-containerd.so", "", "{}"};
   config.plugins["net-bridge"] = {"net-bridge", "net-bridge.so", "",
                                   R"({"bridge": "skep0", "subnet": "172.30.0.0/16"})"};
   config.plugins["net-vxlan"] = {"net-vxlan", "net-vxlan.so", "", "{}"};
@@ -666,7 +665,6 @@ full_below = "512m"
 path = "runtime-containerd.so"
 [plugins.runtime-containerd.config]
 # address = "/run/containerd/containerd.sock", or that of the archive's skep-containerd.service
-namespace = "k8s.io"
 
 [plugins.net-bridge]
 path = "net-bridge.so"

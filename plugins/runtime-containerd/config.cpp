@@ -19,8 +19,6 @@ const char* const kConfigSchema = R"({
   "properties": {
     "address": {"type": "string", "default": "/run/containerd/containerd.sock",
       "description": "absolute path of containerd's socket"},
-    "namespace": {"type": "string", "default": "k8s.io",
-      "description": "containerd's namespace; images are pulled through CRI, which knows k8s.io alone"},
     "snapshotter": {"type": "string", "default": "overlayfs", "description": "as in 'ctr plugins ls'"},
     "runtime": {"type": "string", "default": "io.containerd.runc.v2", "description": "the shim"},
     "registry_config_path": {"type": "string",
@@ -64,7 +62,6 @@ Config Config::parse(const sdk::json& request) {
   if (!section.is_object()) throw invalid("config: missing or not an object");
   for (const auto& [name, value] : section.items()) {
     std::string* target = name == "address"                ? &config.address
-                          : name == "namespace"            ? &config.space
                           : name == "snapshotter"          ? &config.snapshotter
                           : name == "runtime"              ? &config.runtime
                           : name == "init_program"         ? &config.init_program
