@@ -47,7 +47,6 @@ const std::vector<MethodInfo>& all_methods() {
       {Method::raft, "Raft", Access::manager, kLarge, kLarge},
       {Method::snapshot, "Snapshot", Access::manager, kChunk, kChunk},
       {Method::forward, "Forward", Access::manager, kLarge, kLarge},
-      {Method::read_index, "ReadIndex", Access::manager, kSmall, kSmall},
       {Method::join_raft, "JoinRaft", Access::manager, kCertificate, kLarge},
       {Method::write, "Write", Access::manager, kLarge, kLarge},
       {Method::get_config, "GetConfig", Access::manager, kSmall, kLarge},

@@ -38,7 +38,6 @@ enum class Method : uint16_t {
   raft = 30,
   snapshot = 31,
   forward = 32,
-  read_index = 33,
   join_raft = 34,
   write = 35,
   get_config = 36,

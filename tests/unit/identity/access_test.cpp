@@ -18,10 +18,10 @@ TEST_CASE(
 }
 
 TEST_CASE("a worker may not call manager methods") {
-  const std::set<Method> closed = {Method::raft,           Method::snapshot,    Method::forward,
-                                   Method::read_index,     Method::join_raft,   Method::write,
-                                   Method::get_config,     Method::open_tunnel, Method::keep_image,
-                                   Method::complete_images};
+  const std::set<Method> closed = {
+      Method::raft,        Method::snapshot,   Method::forward,
+      Method::join_raft,   Method::write,      Method::get_config,
+      Method::open_tunnel, Method::keep_image, Method::complete_images};
   for (const MethodInfo& method : all_methods()) {
     CHECK(may_call(access_of(NodeRole::worker), method.method) == !closed.contains(method.method));
     CHECK(may_call(access_of(NodeRole::manager), method.method));
