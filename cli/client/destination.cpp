@@ -69,11 +69,15 @@ Result<Destination> by_precedence(std::string host, const ConnectionFlags& flags
   if (name == kDefaultContext) return destination_at(kLocalHost, flags);
   SKEP_TRY_ASSIGN(const Context context, read_context(name));
   if (!is_current || context.made_by_skep) return Destination{context};
-  const bool is_node = path_exists("/run/skep");
-  return is_node ? destination_at(kLocalHost, flags) : Destination{context, DaemonKind::unsure};
+  return is_on_node() ? destination_at(kLocalHost, flags)
+                      : Destination{context, DaemonKind::unsure};
 }
 
 }  // namespace
+
+bool is_on_node() {
+  return path_exists("/run/skep");
+}
 
 Result<Destination> choose_destination(std::string host, const ConnectionFlags& flags) {
   SKEP_TRY_ASSIGN(Destination chosen, by_precedence(std::move(host), flags));

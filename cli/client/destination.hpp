@@ -38,4 +38,7 @@ std::optional<std::string> local_docker();
 // Where a Docker daemon usually is.
 inline constexpr char kSystemDocker[] = "unix:///var/run/docker.sock";
 
+// Whether skepd has run on this machine since it booted.
+bool is_on_node();
+
 }  // namespace skep::cli

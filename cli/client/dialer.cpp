@@ -11,6 +11,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "cli/client/destination.hpp"
 #include "cli/client/http.hpp"
 #include "cli/json.hpp"
 #include "core/base/printable.hpp"
@@ -156,6 +157,8 @@ Result<Dialer::Link> Dialer::take() {
   if (error.kind == ErrorKind::deadline) error.kind = ErrorKind::unavailable;  // nothing was sent
   if (kind_ == DaemonKind::unsure)
     error.message += " (that is Docker's current context; choose another with --context or -H)";
+  if (address().url == kLocalHost && !is_on_node())
+    error.message += " To set up a cluster on other machines, run `skep machine add USER@HOST`.";
   if (addresses_.size() > 1)
     error.message += " (this command concerns one machine, so no other manager was tried)";
   return fail(error);

@@ -206,6 +206,7 @@ def test_docker_and_skep_share_their_contexts():
     laptop(f"docker context create theirs --docker host=ssh://{node2.address}; docker context use theirs")
     assert laptop("skep info -f {{.Name}}") == node2.name
     laptop("mount -t tmpfs run /run; mkdir /run/skep; skep info", fails="unix:///run/skep/skep.sock")  # as on a node
+    laptop("mount -t tmpfs run /run; skep -c default node ls", fails="skep machine add")
     (HOME / "_ping").write_text("OK")
     with background(*LAPTOP, "python3", "-m", "http.server", "-b", "127.0.0.1", 2375):
         laptop("docker context update theirs --docker host=tcp://127.0.0.1:2375")
