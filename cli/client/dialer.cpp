@@ -196,7 +196,7 @@ Result<Connection> Dialer::choose() {
       return has_chosen_ = true;
     }
     const std::string warning = addresses_[index].url + ": " + made.error().message;
-    if (warnings_.insert(warning).second)
+    if (warns_ && warnings_.insert(warning).second)
       std::fprintf(stderr, "WARNING: skipping %s\n", model::printable(warning).c_str());
     return false;
   };
@@ -217,7 +217,7 @@ Result<Connection> Dialer::choose() {
   for (const auto& [chance, index] : again) {
     Result<Connection> made = dial(addresses_[index], kPatientTimeout);
     if (!adopt(index, made)) continue;
-    std::fprintf(stderr, "WARNING: using %s after all\n", address().url.c_str());
+    if (warns_) std::fprintf(stderr, "WARNING: using %s after all\n", address().url.c_str());
     return made;
   }
   return fail(ErrorKind::unavailable,

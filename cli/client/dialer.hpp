@@ -62,6 +62,8 @@ class Dialer {
   void put_back(Link link);
   // Turns off failover to other managers: all later connections go to the current address().
   void stay() { may_switch_ = false; }
+  // Turns off the warnings about skipped managers, for a command that restarts them itself.
+  void expect_outages() { warns_ = false; }
 
   // The address in use, which is the first until a request has been made.
   const DaemonAddress& address() const { return addresses_[current_]; }
@@ -80,6 +82,7 @@ class Dialer {
   const DaemonKind kind_;
   const std::string cluster_;
   std::atomic<bool> may_switch_;
+  std::atomic<bool> warns_ = true;
   std::atomic<size_t> current_ = 0;
   std::mutex mutex_;  // guards the rest
   bool has_chosen_ = false;

@@ -148,6 +148,8 @@ class Rolling {
   }
 
   Status restart(Machine& machine, const Node& node) const {
+    SKEP_TRY_ASSIGN(const EngineClient engine, manager_.client());
+    engine.dialer().expect_outages();
     SKEP_TRY(restart_.run(machine));
     SKEP_TRY(machine.wait_until([&] { return is_back(machine, node); }));
     int passed = 0;
