@@ -21,6 +21,7 @@ from measuring import isolate, machine, poll, row, wait_until_idle
 
 SKEP_NODES, SWARM_NODES = (node1, node2, node3), (node4, node5, node6)
 ARCHIVE = node1.folder / "image.tar"
+HEADING = f"{'milliseconds: median (least-most)':38} {'skep':>24} {'Swarm':>24}  ratio"
 STALLED_READERS = 20  # a single one would fit into memory that the manager has freed earlier
 
 # Runs inside a node. dockerd writes a key into /etc, so it gets its own.
@@ -113,19 +114,15 @@ def start_engines():
     return [SKEP_NODES, SWARM_NODES]
 
 
-def compare_with_swarm(description, steps, one_round):
-    """A whole benchmark. `one_round(nodes, number)` yields the seconds of each step. The clusters alternate."""
-    parser = argparse.ArgumentParser(description=description.splitlines()[0])
-    parser.add_argument("--rounds", type=int, default=3)
-    options = parser.parse_args()
-    rounds = {nodes: [] for nodes in start_engines()}
-    for number in range(options.rounds):
-        for nodes, own in rounds.items():
+def compare_with_swarm(clusters, rounds, steps, one_round):
+    """Prints a row for each step. `one_round(nodes, number)` yields the seconds of each. The clusters alternate."""
+    seconds = {nodes: [] for nodes in clusters}
+    for number in range(rounds):
+        for nodes, own in seconds.items():
+            wait_until_idle(1)
             own.append(list(one_round(nodes, number)))
-    print(f"{'milliseconds: median (least-most)':38} {'skep':>24} {'Swarm':>24}  ratio")
     for index, step in enumerate(steps):
-        row(step, *([one[index] for one in own] for own in rounds.values()))
-    print(machine())
+        row(step, *([one[index] for one in own] for own in seconds.values()))
 
 
 def measure(options):

@@ -9,10 +9,11 @@ SPDX-License-Identifier: Apache-2.0
 """
 import json
 
-from bench_containers import compare_with_swarm
+from bench_containers import HEADING, compare_with_swarm, start_engines
 from harness import BUSYBOX, node1
-from measuring import poll, timed
+from measuring import machine, poll, timed
 
+ROUNDS = 3
 SERVICES = 20
 FILE = json.dumps({"version": "3.8", "services": {
     f"s{number}": {"image": BUSYBOX, "command": "sleep 1d", "stop_signal": "KILL"} for number in range(SERVICES)}})
@@ -27,4 +28,7 @@ def one_round(nodes, number):
     poll(lambda: not any(node.get("/containers/json?all=1") for node in nodes))
 
 
-compare_with_swarm(__doc__, (f"{SERVICES} services run (goal 0.33)", "an unchanged deploy (goal 200)"), one_round)
+clusters = start_engines()
+print(HEADING)
+compare_with_swarm(clusters, ROUNDS, (f"{SERVICES} services run (goal 0.33)", "an unchanged deploy (goal 200)"), one_round)
+print(machine())

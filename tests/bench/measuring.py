@@ -53,11 +53,12 @@ def with_digest(image):
     return image + "@" + node1.get(f"/distribution/{image}/json")["Descriptor"]["digest"]
 
 
-def row(name, seconds, peer=None):
+def row(name, seconds, peer=None, factor=1e3):
+    """Prints milliseconds, unless the values are not seconds and come with their own `factor`."""
     def spread(values):
-        return f"{statistics.median(values) * 1e3:8.0f}  ({min(values) * 1e3:.0f}-{max(values) * 1e3:.0f})"
+        return f"{statistics.median(values) * factor:8.0f}  ({min(values) * factor:.0f}-{max(values) * factor:.0f})"
     ratio = f"{statistics.median(seconds) / statistics.median(peer):6.2f}" if peer else "     -"
-    print(f"{name:38} {spread(seconds):>24} {spread(peer) if peer else '-':>24} {ratio}  n={len(seconds)}")
+    print(f"{name:38} {spread(seconds):>24} {spread(peer) if peer else '-':>24} {ratio}  n={len(seconds)}", flush=True)
 
 
 def wait_until_idle(limit_s=30):
