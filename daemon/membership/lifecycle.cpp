@@ -28,7 +28,7 @@ constexpr std::chrono::seconds kSessionWait{20};
 constexpr std::chrono::seconds kGroupWait{60};
 constexpr std::chrono::seconds kLeaveWait{90};
 constexpr std::chrono::seconds kLeaveGroupWait{15};
-constexpr std::chrono::milliseconds kGroupPoll{100};
+constexpr std::chrono::milliseconds kGroupPoll{5};
 constexpr std::chrono::seconds kFindWait{5};
 
 // Loads the node's credentials; nullopt if the node is in no cluster. A manager that has lost them

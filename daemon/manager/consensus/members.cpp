@@ -21,7 +21,8 @@ using model::Reachability;
 using raft::RaftId;
 
 constexpr std::chrono::milliseconds kPollPeriod{500};
-//  Time allowed for a node to become a voter, from when a leader first sees that it should join.
+constexpr std::chrono::milliseconds kJoinPollMin{2};
+// Time allowed for a node to become a voter, from when a leader first sees that it should join.
 constexpr std::chrono::seconds kJoinLimit{120};
 // A joining manager must download the cluster's state, so kJoinLimit grows by this much for each
 // stored task. The value assumes a download speed of 1 MB/s.
@@ -72,6 +73,7 @@ class Members::Loop : public std::enable_shared_from_this<Loop> {
 
  private:
   asio::awaitable<void> run();
+  std::chrono::nanoseconds poll_period() const;
   asio::awaitable<bool> step();
   asio::awaitable<bool> take_out(const model::Node& node, RaftId member);
   asio::awaitable<bool> take_in(const model::Node& node, RaftId member);
@@ -105,10 +107,17 @@ asio::awaitable<void> Members::Loop::run() {
     }
     const bool did_something = co_await step();
     if (did_something || stopped_) continue;
-    // Poll faster while there are learners, because no event reports that one has caught up.
-    const bool has_learners = !queue_.member().raft().configuration().learners.empty();
-    co_await wake_.changed_within(has_learners ? kTick : kPollPeriod);
+    co_await wake_.changed_within(poll_period());
   }
+}
+
+// No event reports that a joining member has begun to listen, or has caught up. So poll quickly at
+// first, and more slowly the longer it takes.
+std::chrono::nanoseconds Members::Loop::poll_period() const {
+  std::chrono::nanoseconds period = kPollPeriod;
+  for (const auto& [member, began] : since_)
+    period = std::min(period, kJoinPollMin + (base::mono_now() - began) / 20);
+  return period;
 }
 
 // Makes at most one membership change. Returns true if it should run again immediately.
@@ -207,7 +216,7 @@ bool Members::Loop::ready_to_vote(RaftId member) const {
 
 asio::awaitable<bool> Members::Loop::promote_learners() {
   raft::Configuration wanted = queue_.member().raft().configuration();
-  // This function runs at every tick while a learner (a non-voting raft member) catches up. To keep
+  // This function runs often while a learner (a non-voting raft member) catches up. To keep
   // it cheap, skip the scan of all nodes below until some learner is ready to vote.
   const auto is_ready = [this](RaftId learner) { return ready_to_vote(learner); };
   if (std::ranges::none_of(wanted.learners, is_ready) || wanted.is_joint()) {

@@ -89,6 +89,7 @@ class Peers::Lane : public std::enable_shared_from_this<Lane> {
   }
   void probe() {
     probing_ = true;
+    pausing_ = false;
     wake_.notify();
   }
   void hurry() {
@@ -96,8 +97,11 @@ class Peers::Lane : public std::enable_shared_from_this<Lane> {
     pausing_ = false;
     wake_.notify();
   }
+  // Sends the next batch over a new connection. The old one closes when its last call has ended.
   void redial() {
-    if (client_) client_->close("this manager has a new certificate");
+    client_.reset();
+    asking_ = false;
+    wake_.notify();
   }
   void stop() {
     stopped_ = true;

@@ -63,7 +63,7 @@ class Peers {
   // Sends on a best-effort basis. Drops the message if the member has no address.
   void send(const raft::Message& message);
   // Contacts the member even if raft has no message for it, so that reachable() learns whether it
-  // responds.
+  // responds. This skips the pause after a failed attempt, so the caller sets the pace.
   void probe(raft::RaftId member);
   // Whether the member acknowledged its last batch, at most a few seconds ago.
   bool reachable(raft::RaftId member) const;
