@@ -140,7 +140,7 @@ void Raft::become_leader(Tick now, Output& out) {
   leader.heartbeat_at = {now.value + kHeartbeatTicks};
   arrival_.reset();
   role_ = std::move(leader);
-  track_members(now);
+  track_members(log_.last_index(), now);
   append(EntryKind::noop, {}, now);
   out.role_changes.push_back(
       {RoleName::leader, hard_state_.term, options_.self, "elected by a majority"});

@@ -106,8 +106,9 @@ std::vector<MemberDisk> Raft::disks_for(const Configuration& wanted) const {
 }
 
 // Keeps one Progress for each other member. Removed members keep theirs for a while so that they
-// learn of their removal and stop requesting votes.
-void Raft::track_members(Tick now) {
+// learn of their removal and stop requesting votes. A new member is first sent the entries after
+// `assumed_last`.
+void Raft::track_members(Index assumed_last, Tick now) {
   Leader& leader = std::get<Leader>(role_);
   const Configuration& configuration = log_.configuration();
   for (auto& [id, member] : leader.others) {
@@ -118,7 +119,7 @@ void Raft::track_members(Tick now) {
     }
   }
   for (const RaftId id : configuration.members()) {
-    if (id != options_.self) leader.others.try_emplace(id, log_.last_index(), now);
+    if (id != options_.self) leader.others.try_emplace(id, assumed_last, now);
   }
 }
 

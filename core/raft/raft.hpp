@@ -176,7 +176,7 @@ class Raft {
   // --- membership.cpp
   Status may_change_to(const Configuration& wanted, Tick now) const;
   std::vector<MemberDisk> disks_for(const Configuration& wanted) const;
-  void track_members(Tick now);
+  void track_members(Index assumed_last, Tick now);
   void advance_membership(Tick now, Output& out);
   void advance_handover(Tick now, Output& out);
   void yield_leadership(const std::string& reason, Tick now, Output& out);

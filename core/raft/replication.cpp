@@ -19,7 +19,7 @@ Index Raft::append(EntryKind kind, std::string bytes, Tick now) {
   std::get<Leader>(role_).uncommitted_bytes += bytes.size();
   log_.append(
       {hard_state_.term, index, kind, std::make_shared<const std::string>(std::move(bytes))});
-  if (kind == EntryKind::configuration) track_members(now);
+  if (kind == EntryKind::configuration) track_members(index.previous(), now);
   return index;
 }
 
