@@ -293,7 +293,9 @@ struct Tally {
 
   TaskCounts finish(const store::View& view) {
     TaskCounts counts{.running = running, .completed = completed.size()};
-    for (const model::NodeId node : unfilled_nodes(view, *service)) expected.emplace(node);
+    if (model::is_global(spec->mode)) {
+      for (const model::NodeId node : unfilled_nodes(view, *service)) expected.emplace(node);
+    }
     for (const model::Slot slot : expected) counts.desired += !completed.contains(slot);
     if (const auto* replicated = std::get_if<model::Replicated>(&spec->mode)) {
       counts.desired = replicated->replicas;

@@ -83,12 +83,10 @@ void Writer::string(std::string_view bytes) {
   text += '"';
 }
 
-void Writer::insert_key(size_t start, std::string_view key) {
-  Writer head;
-  if (text[start - 1] != '{') head.text += ',';
-  head.string(key);
-  head.text += ':';
-  text.insert(start, head.text);
+void Writer::print_key(std::string_view key) {
+  if (text.back() != '{') text += ',';
+  string(key);
+  text += ':';
 }
 
 Writer::Place Writer::enter(std::string_view name) {

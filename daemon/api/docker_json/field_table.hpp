@@ -82,13 +82,14 @@ class Writer {
   template <class V>
   void field(std::string_view key, const V& value, Show show = Show::always) {
     const size_t start = text.size();
+    print_key(key);
+    const size_t value_start = text.size();
     const Place outer = enter(key);
     const std::string* given = given_here();
     if (!given) print(value);
     if (given && *given != "null") raw(*given);
     leave(outer);
-    if (!is_shown(start, given ? Show::always : show)) return text.resize(start);
-    insert_key(start, key);
+    if (!is_shown(value_start, given ? Show::always : show)) text.resize(start);
   }
   // Prints a field whose value is an object.
   template <std::invocable Members>
@@ -116,10 +117,12 @@ class Writer {
   // Prints `value`, with the fields in `given` overriding its own. Calls can't be nested.
   template <class V>
   void as_given(const Given& given, const V& value) {
-    given_ = &given;
+    if (!given.empty()) given_ = &given;
     print(value);
     given_ = nullptr;
   }
+  // Whether as_given() may override a field of the object that is being printed.
+  bool has_given() const { return given_ != nullptr; }
 
  private:
   struct Place {
@@ -127,9 +130,8 @@ class Writer {
     size_t pointer_size;
   };
 
-  // Inserts `key` before the value that begins at offset `start` of `text`. The key is written last
-  // because most fields turn out to be empty and are dropped.
-  void insert_key(size_t start, std::string_view key);
+  // Prints `"key":`, after a comma unless it is the first key of its object.
+  void print_key(std::string_view key);
   // Descends into the field or list element `name`. Returns the previous position, for leave().
   Place enter(std::string_view name);
   void leave(const Place& outer);
@@ -197,6 +199,16 @@ struct Member {
       As(), [](auto& whole) -> auto& { return whole.member; })
 #define SKEP_AT(member) SKEP_AS(ByType, member)
 
+// Whether the Writer would erase `value` again under `rule`, which isn't Show::always. It may answer
+// false if in doubt. Most fields of a spec are empty, so this shortcut speeds up long lists.
+template <class V>
+bool is_plainly_omitted(const V& value, Show rule) {
+  if constexpr (requires { value.has_value(); }) return !value.has_value();
+  if constexpr (requires { value.begin(); }) return rule == Show::if_not_empty && value.empty();
+  if constexpr (std::is_integral_v<V>) return rule == Show::if_not_empty && !value;
+  return false;
+}
+
 template <class T>
 struct Field;
 template <class T>
@@ -216,6 +228,10 @@ struct Field {
       return As::parse(json, Get()(object), path);
     };
     print = [](const T& object, Writer& out) { As::print(Get()(object), out); };
+    if (std::is_same_v<As, ByType> && when != Show::always)
+      is_omitted = [](const T& object, Show rule) {
+        return is_plainly_omitted(Get()(object), rule);
+      };
   }
   // A key whose value is a nested JSON object. `rows` maps that object's keys to members of T.
   constexpr Field(std::string_view name, const Rows<T>* rows, Show when = Show::always)
@@ -232,6 +248,7 @@ struct Field {
   Show show;
   Parse parse = nullptr;
   Print print = nullptr;
+  bool (*is_omitted)(const T& object, Show rule) = nullptr;  // optional: see is_plainly_omitted()
   const Rows<T>* group = nullptr;
 };
 
@@ -325,6 +342,7 @@ template <class T>
 void print_fields(const T& object, Rows<T> fields, Writer& out) {
   out.object([&] {
     for (const Field<T>& field : fields) {
+      if (field.is_omitted && !out.has_given() && field.is_omitted(object, field.show)) continue;
       // Call out.field() even for a field that has no print function. The client may have sent a
       // value for this key, which the Writer then prints back (see Writer::as_given()).
       const auto value = [&] {
@@ -545,6 +563,7 @@ Result<T> parse_value(std::string_view text) {
 template <class T>
 std::string value_text(const T& value) {
   Writer out;
+  out.text.reserve(1024);  // enough for most objects
   out.print(value);
   return std::move(out.text);
 }

@@ -63,12 +63,15 @@ Result<List> select_services(const store::View& store, const Request& request) {
   SKEP_TRY_ASSIGN(const Filters filters,
                   Filters::parse(request, {"id", "name", "label", "mode", "runtime"}));
   std::vector<const model::Service*> services;
+  const auto spec_matches = [&](const model::Service& service) {
+    if (!filters.has("label") && !filters.has("mode")) return true;
+    const auto spec = store.spec_of(service);
+    return filters.allows_label("label", spec->labels) &&
+           filters.allows_equal("mode", model::mode_name(spec->mode));
+  };
   store.each_service([&](const store::Row<model::Service>& service) {
-    const auto spec = store.spec_of(*service);
-    if (spec && (!filters.has("id") || filters.allows_prefix("id", service->id.str())) &&
-        filters.allows_prefix("name", service->name) &&
-        filters.allows_label("label", spec->labels) &&
-        filters.allows_equal("mode", model::mode_name(spec->mode)) &&
+    if ((!filters.has("id") || filters.allows_prefix("id", service->id.str())) &&
+        filters.allows_prefix("name", service->name) && spec_matches(*service) &&
         filters.allows_equal("runtime", "container")) {
       services.push_back(service.get());
     }
