@@ -10,6 +10,7 @@
 #pragma once
 
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -51,8 +52,8 @@ Result<model::NodeSpec> parse_node_spec(std::string_view json);
 struct ServiceView {
   model::ServiceId id;
   model::Meta meta;
-  model::ServiceSpec spec;
-  std::optional<model::ServiceSpec> previous;
+  std::shared_ptr<const model::ServiceSpec> spec;  // never null
+  std::shared_ptr<const model::ServiceSpec> previous;
   std::optional<model::Rollout> rollout;    // printed only
   std::optional<model::TaskCounts> counts;  // asked for with status=true
   std::vector<model::PortConfig> ports;     // as allocated; the spec has them as requested
@@ -61,7 +62,6 @@ struct ServiceView {
   std::string rollout_message{};
   std::string rollout_stage{};
   std::string waits_for{};  // the name of its first unmet dependency
-  bool operator==(const ServiceView&) const = default;
 };
 
 // Parses the service spec in a request's body. An absent Mode or Replicas means one replica.

@@ -104,8 +104,21 @@ Status parse_old_networks(const Json& json, model::ServiceSpec& spec, const Path
 }
 
 void print_endpoint_spec(const ServiceView& service, Writer& out) {
-  out.print(service.spec.endpoint.value_or(model::EndpointSpec{}));
+  out.print(service.spec->endpoint.value_or(model::EndpointSpec{}));
 }
+
+// A spec that the view shares with the store. A null pointer prints nothing.
+struct SharedSpec {
+  using Pointer = std::shared_ptr<const model::ServiceSpec>;
+  static Status parse(const Json& json, Pointer& out, const Path& path) {
+    const auto spec = std::make_shared<model::ServiceSpec>();
+    out = spec;
+    return ByType::parse(json, *spec, path);
+  }
+  static void print(const Pointer& spec, Writer& out) {
+    if (spec) out.print(*spec);
+  }
+};
 
 const Rows<ServiceView> kEndpointRows = {
     {"Spec", &print_endpoint_spec},
@@ -166,8 +179,8 @@ SKEP_TABLE(model::TaskCounts) = {
 SKEP_TABLE(ServiceView) = {
     {"ID", SKEP_AT(id)},
     SKEP_META_ROWS(meta),
-    {"Spec", SKEP_AT(spec)},
-    {"PreviousSpec", SKEP_AT(previous), Show::if_not_null},
+    {"Spec", SKEP_AS(SharedSpec, spec)},
+    {"PreviousSpec", SKEP_AS(SharedSpec, previous)},
     {"Endpoint", &kEndpointRows},
     {"UpdateStatus", &print_update_status, Show::if_not_null},
     {"WaitsFor", SKEP_AT(waits_for), Show::if_not_empty},

@@ -93,7 +93,7 @@ Answer inspect_service(Context& context, const Request& request, Exchange&) {
                      find_service(*store, request.parameter("id")));
   docker_json::ServiceView view = service_view(*store, *service, request.principal.role);
   if (request.query_flag("insertDefaults")) {
-    view.spec = docker_json::with_defaults(std::move(view.spec));
+    view.spec = std::make_shared<model::ServiceSpec>(docker_json::with_defaults(*view.spec));
   }
   co_return Response::json(docker_json::service_to_json(view));
 }

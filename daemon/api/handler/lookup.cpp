@@ -138,16 +138,18 @@ docker_json::ServiceView service_view(const store::View& store, const model::Ser
   view.job = service.job;
   view.ports = service.ports;
   view.virtual_ips = service.virtual_ips;
-  if (const auto spec = store.spec_of(service)) view.spec = *spec;
-  model::hide_from(role, view.spec.task.container);
-  for (const model::PortConfig& port : view.spec.endpoint.value_or(model::EndpointSpec()).ports) {
+  const auto visible_spec = [&](uint64_t version) -> store::Row<model::ServiceSpec> {
+    store::Row<model::ServiceSpec> spec = store.spec({service.id, version});
+    if (!spec || role == Role::admin) return spec;
+    auto copy = std::make_shared<model::ServiceSpec>(*spec);
+    model::hide_from(role, copy->task.container);
+    return copy;
+  };
+  view.spec = visible_spec(service.spec_version);
+  if (service.previous_spec_version != 0)
+    view.previous = visible_spec(service.previous_spec_version);
+  for (const model::PortConfig& port : view.spec->endpoint.value_or(model::EndpointSpec()).ports) {
     if (port.mode == model::PublishMode::host) view.ports.push_back(port);
-  }
-  if (service.previous_spec_version != 0) {
-    if (const auto previous = store.spec({service.id, service.previous_spec_version})) {
-      view.previous = *previous;
-      model::hide_from(role, view.previous->task.container);
-    }
   }
   return view;
 }

@@ -239,10 +239,16 @@ TEST_CASE("services, nodes, tasks, swarm and networks survive a round trip") {
   const auto id = [](char c) { return std::string(24, '0') + c; };
   model::Meta meta{42, 0, {1'700'000'000'123'000'000}, {1'700'000'001'000'000'000}};
 
-  ServiceView service{*model::ServiceId::parse(id('s')), meta, parsed(kCreate), {}, {}};
+  ServiceView service{*model::ServiceId::parse(id('s')),
+                      meta,
+                      std::make_shared<model::ServiceSpec>(parsed(kCreate)),
+                      {},
+                      {}};
   service.previous = service.spec;
   service.counts = model::TaskCounts{1, 2, 0};
-  CHECK(parse_value<ServiceView>(service_to_json(service)).value() == service);
+  const ServiceView again = parse_value<ServiceView>(service_to_json(service)).value();
+  CHECK((again.id == service.id && again.meta == meta && again.counts == service.counts));
+  CHECK((*again.spec == *service.spec && *again.previous == *service.spec));
 
   NodeView node;
   node.node.id = *model::NodeId::parse(id('n'));
