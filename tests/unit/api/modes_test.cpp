@@ -74,7 +74,8 @@ constexpr const char* kAwaited = R"({"_up-to-date":["true"]})";
 std::string mode_as_printed(const std::string& mode) {
   const auto spec = docker_json::parse_service_spec(R"({"Mode":)" + mode + "}");
   if (!spec) return spec.error().message;
-  return nlohmann::json::parse(docker_json::service_to_json({.spec = *spec}))["Spec"]["Mode"]
+  return nlohmann::json::parse(docker_json::service_to_json(
+      {.spec = std::make_shared<model::ServiceSpec>(*spec)}))["Spec"]["Mode"]
       .dump();
 }
 
