@@ -41,7 +41,6 @@ uint32_t backend_id(const sdk::LbBackend& listed) {
 backend backend_value(const sdk::LbBackend& listed) {
   backend value = {.address = ipv4_address(listed.address),
                    .node = listed.node_address.empty() ? 0 : ipv4_address(listed.node_address),
-                   .port = network_port(listed.port.value_or(0)),
                    .mac = {0x02, 0x42},
                    .id = backend_id(listed)};
   if (listed.mac.empty()) {
@@ -62,14 +61,9 @@ void check_supported(const sdk::LbService& service, int64_t port_max) {
   const auto refuse_if = [](bool asked, const char* what) {
     if (asked) throw sdk::Failure(SKEP_E_INVALID, std::string("lb-ebpf doesn't support ") + what);
   };
-  refuse_if(service.policy != "maglev", "policies other than maglev");
   refuse_if(!service.allow.empty() && !service.vips.empty(), "allowed clients of a virtual IP");
-  refuse_if(service.affinity_s != 0, "affinity");
   refuse_if(service.backends.size() > kLargeTableSlots, "that many backends");
-  for (const sdk::LbBackend& listed : service.backends) refuse_if(listed.weight != 1, "weights");
   for (const sdk::LbPort& port : service.ports) {
-    refuse_if(port.protocol == "sctp", "sctp");
-    refuse_if(port.mode == "host", "host-mode ports");
     refuse_if(port.published > port_max,
               "published ports from 32768 up without access to conntrack (Linux 6.0 with BTF)");
   }
@@ -111,7 +105,7 @@ std::vector<std::pair<frontend_key, frontend>> Services::add_ports(
       const int64_t target = target_of(*listed, port);
       const uint32_t id = backend_id(*listed);
       if (target == 0) left_out.insert(id);
-      if (target == 0 || target == listed->port.value_or(port.target)) continue;
+      if (target == 0 || target == port.target) continue;
       own_targets = true;
       entries.backends[own_target_id(id, key.port, protocol)] = {listed->task,
                                                                  {.port = network_port(target)}};

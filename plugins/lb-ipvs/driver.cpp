@@ -265,8 +265,8 @@ constexpr const char* kConfigSchema = R"({
   "type": "object",
   "additionalProperties": false,
   "properties": {
-    "scheduler": {"enum": ["rr", "wrr", "lc", "sh"], "default": "wrr",
-                  "description": "round robin, the same by weight, fewest connections, or a hash of the client's address"}
+    "scheduler": {"enum": ["rr", "lc", "sh"], "default": "rr",
+                  "description": "round robin, fewest connections, or a hash of the client's address"}
   }
 })";
 
@@ -276,8 +276,6 @@ class IpvsBalancer final : public sdk::BalancerDriver {
     return {.ingress = true,
             .east_west = true,
             .protocols = {"tcp", "udp"},
-            .weights = true,
-            .affinity = true,
             .keep_source = true,
             .draining = true,
             .needs_ingress_tunnel = true,
@@ -286,9 +284,9 @@ class IpvsBalancer final : public sdk::BalancerDriver {
   }
 
   void configure(const sdk::Fields& config, const sdk::Place& place) override {
-    scheduler_ = config.text("scheduler", "wrr");
-    if (!std::set<std::string>{"rr", "wrr", "lc", "sh"}.contains(scheduler_))
-      throw sdk::Failure(SKEP_E_INVALID, "\"scheduler\" must be rr, wrr, lc or sh");
+    scheduler_ = config.text("scheduler", "rr");
+    if (!std::set<std::string>{"rr", "lc", "sh"}.contains(scheduler_))
+      throw sdk::Failure(SKEP_E_INVALID, "\"scheduler\" must be rr, lc or sh");
     run_dir_ = place.run_dir;
   }
 

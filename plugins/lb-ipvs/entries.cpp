@@ -11,8 +11,6 @@ namespace {
 
 constexpr uint32_t kAliasFirst = 0xf0000100;  // 240.0.1.0
 constexpr uint32_t kAliasCount = 0xffff00;    // up to 240.255.255.255
-constexpr int64_t kWeightMax = 65'535;
-constexpr int64_t kAffinitySMax = 86'400;
 
 void refuse_if(bool asked, const std::string& what) {
   if (asked) throw sdk::Failure(SKEP_E_INVALID, "lb-ipvs doesn't support " + what);
@@ -25,7 +23,6 @@ uint32_t ipv4(const std::string& text) {
 }
 
 uint16_t protocol_of(const sdk::LbPort& port) {
-  refuse_if(port.protocol == "sctp", "sctp");
   return port.protocol == "tcp" ? IPPROTO_TCP : IPPROTO_UDP;
 }
 
@@ -48,7 +45,6 @@ std::string range_key(const std::string& cidr) {
 }
 
 Frontend frontend_of(const std::string& address, const sdk::LbPort& port) {
-  refuse_if(port.mode == "host", "host-mode ports");
   return {0, protocol_of(port), ipv4(address), static_cast<uint16_t>(port.published)};
 }
 
@@ -74,7 +70,6 @@ void Entries::add(const Entries& other) {
 }
 
 Entries Translator::entries_of(const sdk::LbService& service, const TaskNetworks& networks) {
-  refuse_if(service.affinity_s > kAffinitySMax, "an affinity of more than a day");
   Entries entries;
   if (options_.ingress) {
     for (const sdk::LbPort& port : service.ports) add_port(entries, service, port);
@@ -147,10 +142,8 @@ bool Translator::is_local(const sdk::LbBackend& backend) const {
 void Translator::add_frontend(Entries& entries, const sdk::LbService& service,
                               const Frontend& frontend, const sdk::LbPort& port) {
   VirtualService& made = entries.table[frontend];
-  made.scheduler = service.policy == "maglev" ? options_.scheduler : service.policy;
-  made.affinity_s = static_cast<uint32_t>(service.affinity_s);
+  made.scheduler = options_.scheduler;
   for (const sdk::LbBackend& backend : service.backends) {
-    refuse_if(backend.weight > kWeightMax, "weights above 65535");
     const int64_t target = target_of(backend, port);
     // A backend that overrides the target port with 0 takes no new flows for this port, so treat it
     // as draining. If the service's own `port.target` is 0, the 0 has another meaning: all ports
@@ -170,7 +163,7 @@ void Translator::add_frontend(Entries& entries, const sdk::LbService& service,
       const std::string key = sdk::Ipv4Subnet::text_of(server.address) + " : ";
       entries.backends.insert({{"nodes", key + node}, {"envelopes", key + envelope}});
     }
-    made.weights[server] += draining ? 0 : static_cast<uint32_t>(backend.weight);
+    made.weights[server] += draining ? 0u : 1u;
     entries.servers_by_task[backend.task].insert(server);
   }
 }

@@ -37,7 +37,7 @@ class Translator {
  public:
   struct Options {
     bool ingress = false;
-    std::string scheduler;          // for services with the default policy
+    std::string scheduler;          // IPVS's name for it, such as "rr"
     std::string node_address = {};  // this node's end of the tunnels
   };
   explicit Translator(Options options) : options_(std::move(options)) {}

@@ -54,13 +54,12 @@ void put_service(nl_msg* message, const Frontend& frontend,
   }
   if (settings) {
     ip_vs_flags flags = {.mask = UINT32_MAX};
-    if (settings->affinity_s != 0) flags.flags |= IP_VS_SVC_F_PERSISTENT;
     // Without this, source hashing (sh) refuses the clients that it maps to a draining server.
     if (settings->scheduler == "sh") flags.flags |= IP_VS_SVC_F_SCHED_SH_FALLBACK;
     put(message, IPVS_SVC_ATTR_FLAGS, flags);
     net::require(nla_put_string(message, IPVS_SVC_ATTR_SCHED_NAME, settings->scheduler.c_str()),
                  "an IPVS request");
-    put(message, IPVS_SVC_ATTR_TIMEOUT, settings->affinity_s);
+    put<uint32_t>(message, IPVS_SVC_ATTR_TIMEOUT, 0);
     put<uint32_t>(message, IPVS_SVC_ATTR_NETMASK, UINT32_MAX);
   }
   nla_nest_end(message, nest);
@@ -168,7 +167,7 @@ void Ipvs::change(const Table& before, const Table& after) {
 
 void Ipvs::change_service(const Frontend& frontend, const VirtualService& before,
                           const VirtualService& after) {
-  if (before.scheduler != after.scheduler || before.affinity_s != after.affinity_s) {
+  if (before.scheduler != after.scheduler || before.persistence_s != after.persistence_s) {
     request(before.scheduler.empty() ? IPVS_CMD_NEW_SERVICE : IPVS_CMD_SET_SERVICE,
             "set up a service with the scheduler " + after.scheduler,
             [&](nl_msg* message) { put_service(message, frontend, &after); });

@@ -40,7 +40,7 @@ struct RealServer {
 
 struct VirtualService {
   std::string scheduler = {};
-  uint32_t affinity_s = 0;
+  uint32_t persistence_s = 0;                   // never set by this driver; read to detect drift
   std::map<RealServer, uint32_t> weights = {};  // weight 0 keeps flows and takes no new ones
 
   bool operator==(const VirtualService&) const = default;

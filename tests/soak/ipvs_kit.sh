@@ -4,7 +4,7 @@
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/../integration/lib.sh"
 # An emulated processor would spend much of the first apply on loading these.
-modules='ip_vs_wrr nf_tables nft_chain_nat nft_nat nft_ct nft_meta_bridge'
+modules='ip_vs_rr nf_tables nft_chain_nat nft_nat nft_ct nft_meta_bridge'
 exec "$tree/tests/vm/run" --timeout 2400 sh -c "modprobe -a $modules"' && exec "$@"' - \
   "${SKEP%/*}/skep-plugin-test" "${SKEP%/*}/../lib/skep/plugins/lb-ipvs.so" \
   --scratch /var/tmp --profile "$tree/tests/soak/ipvs_profile.json" "$@"

@@ -111,7 +111,6 @@ static __always_inline __be16 port_of(const struct packet* packet, const struct 
     const struct backend* own = bpf_map_lookup_elem(&backends, &key);
     if (own) return own->port;
   }
-  if (backend->port) return backend->port;
   return frontend->target ? frontend->target : packet->tuple.destination_port;
 }
 

@@ -172,7 +172,7 @@ struct slot_page {
 struct backend {
   __be32 address;
   __be32 node; /* 0: this node, or not known */
-  __be16 port; /* 0: the frontend's target */
+  __be16 port; /* only in an entry under own_target_id() */
   __u8 mac[6];
   __u64 id;          /* as in its key */
   __s64 connections; /* counted by the programs; too high when flows were evicted */

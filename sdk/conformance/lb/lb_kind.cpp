@@ -99,20 +99,8 @@ class LbKind : public Kind {
 };
 
 json with_defaults(json service) {
-  service.emplace("policy", "maglev");
-  service.emplace("affinity_s", 0);
   service.emplace("vips", json::array());
-  int64_t target = 0;
-  for (json& port : service["ports"]) {
-    port.emplace("mode", "ingress");
-    target = port.value("target", int64_t{0});
-  }
-  for (json& backend : service["backends"]) {
-    backend.emplace("port", target);
-    backend.emplace("node", "");
-    backend.emplace("weight", 1);
-    backend.emplace("draining", false);
-  }
+  for (json& backend : service["backends"]) backend.emplace("draining", false);
   for (const char* const list : {"vips", "ports", "backends"}) {
     std::sort(service[list].begin(), service[list].end());
   }
@@ -122,19 +110,15 @@ json with_defaults(json service) {
 }  // namespace
 
 json lb_service(int number, int backends) {
-  json service{{"service", fmt::format("service-{}", number)},
-               {"vips", {fmt::format("10.255.{}.{}", number / 250, number % 250 + 1)}},
-               {"ports",
-                {{{"protocol", "tcp"},
-                  {"published", 20'000 + number},
-                  {"target", 8'000},
-                  {"mode", "ingress"}}}},
-               {"backends", json::array()}};
+  json service{
+      {"service", fmt::format("service-{}", number)},
+      {"vips", {fmt::format("10.255.{}.{}", number / 250, number % 250 + 1)}},
+      {"ports", {{{"protocol", "tcp"}, {"published", 20'000 + number}, {"target", 8'000}}}},
+      {"backends", json::array()}};
   for (int i = 0; i < backends; ++i) {
     service["backends"].push_back(
         {{"task", fmt::format("task-{}-{}", number, i)},
-         {"address", fmt::format("10.{}.{}.{}", 100 + i, number / 250, number % 250 + 1)},
-         {"port", 8'000}});
+         {"address", fmt::format("10.{}.{}.{}", 100 + i, number / 250, number % 250 + 1)}});
   }
   return service;
 }

@@ -10,7 +10,6 @@
 
 #include <algorithm>
 #include <cstdlib>
-#include <numeric>
 
 #include "sdk/conformance/lb/lb_kind.hpp"
 #include "sdk/conformance/lb/testbed.hpp"
@@ -39,24 +38,16 @@ class TrafficRun {
 
   Status begin(const json& protocols) {
     for (const std::string name : protocols) {
-      if (name != "tcp" && name != "udp") continue;
       const Transport transport = name == "tcp" ? Transport::tcp : Transport::udp;
       SKEP_TRY_ASSIGN(servers_[name], Servers::listen_at(bed_.backends, transport));
     }
-    if (servers_.empty()) return run_.skip("the kit sends only TCP and UDP");
+    if (servers_.empty()) return run_.skip("the driver lists no protocol");
     return tell_everything();
   }
 
   Outcome end() { return driver_.call(lb("release"), {{"scope", bed_.scope}}); }
 
-  Status spread() { return check_shares({1, 1, 1}); }
-
-  Status weights() {
-    bed_.service["policy"] = "wrr";
-    backends()[2]["weight"] = 8;
-    SKEP_TRY(apply(generation_));
-    return check_shares({1, 1, 8});
-  }
+  Status spread() { return check_shares(std::vector<int>(3, kSpreadFlows / 3)); }
 
   Status source() {
     SKEP_TRY(hold_flows());
@@ -272,9 +263,7 @@ class TrafficRun {
     return {};
   }
 
-  Status check_shares(std::vector<int> shares) {
-    const int sum = std::accumulate(shares.begin(), shares.end(), 0);
-    for (int& share : shares) share = share * kSpreadFlows / sum;
+  Status check_shares(const std::vector<int>& shares) {
     const auto close = [](int count, int share) {
       return std::abs(count - share) <= kSpreadTolerance;
     };
@@ -331,7 +320,6 @@ constexpr TrafficPath kPortPath = {"port", "ingress", published_port_testbed};
 
 constexpr TrafficCase kTrafficTable[] = {
     {"spread", &TrafficRun::spread, {"lb.h apply", "new flows are spread evenly"}},
-    {"weights", &TrafficRun::weights, {"lb.h weights", "flows are shared by weight"}, "weights"},
     {"source",
      &TrafficRun::source,
      {"lb.h keep_source", "backends see the client's address"},

@@ -44,8 +44,8 @@ class NullBalancer final : public BalancerDriver {
     BalancerCapabilities has;
     // A real balancer also sets `ingress` (it balances published ports) or `east_west` (it balances
     // virtual IPs). `skep plugin test` then sends real traffic through it.
-    has.ipv6 = has.draining = true;
-    has.protocols = {"tcp", "udp", "sctp"};
+    has.draining = true;
+    has.protocols = {"tcp", "udp"};
     has.max_backends = max_backends_;
     return has;
   }
@@ -121,7 +121,7 @@ class NullBalancer final : public BalancerDriver {
     const auto found = scopes_.find(scope);
     if (found == scopes_.end()) return all;
     for (const auto& [id, service] : found->second.services) {
-      all.push_back({.service = id, .packets = 0, .bytes = 0});
+      all.push_back({.service = id, .connections = 0});
     }
     return all;
   }

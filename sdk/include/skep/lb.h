@@ -31,6 +31,9 @@
  * and sends the full state with a newer generation. These calls must correct the kernel, and must
  * not disturb state that is already correct.
  *
+ * All addresses are IPv4 addresses. A later host sends IPv6 addresses only to a driver that asks
+ * for them with a new capability.
+ *
  * skep/abi.h explains the notation of the operations.
  * SPDX-License-Identifier: Apache-2.0 */
 #ifndef SKEP_LB_H
@@ -54,10 +57,7 @@ extern "C" {
  * Object BalancerCapabilities:
  *   ingress?         bool                  Balances the node's published ports.
  *   east_west?       bool                  Balances the virtual IPs of networks.
- *   protocols        [tcp|udp|sctp] = tcp  The protocols that it balances.
- *   ipv6?            bool                  Balances IPv6 too.
- *   weights?         bool                  Honours the backends' weights.
- *   affinity?        bool                  Honours affinity_s.
+ *   protocols        [tcp|udp] = tcp       The protocols that it balances.
  *   keep_source?     bool                  Backends see the client's own address.
  *   draining?        bool                  A draining backend keeps its flows.
  *   needs_ingress_tunnel?  bool            Works only over a network that has an ingress tunnel.
@@ -67,20 +67,17 @@ extern "C" {
 
 /* A port of a service.
  * Object LbPort:
- *   protocol   tcp|udp|sctp  The transport protocol.
+ *   protocol   tcp|udp       The transport protocol.
  *   published  port
  *   target     port
  *   address?   ip            In "ingress": the node's only address at which the port answers. The
  *                            host never sends one number with two addresses. Default: all.
  *   except?    [ip]          In "ingress": addresses at which the port takes no new flow, also from
- *                            the node itself. A process of the node has them.
- *   mode?      ingress|host = ingress
- *                            ingress: every node's port leads to all backends; host: only to those
- *                            of this node. */
+ *                            the node itself. A process of the node has them. */
 
 /* One backend's own target for a port of its service.
  * Object LbTarget:
- *   protocol   tcp|udp|sctp  The transport protocol.
+ *   protocol   tcp|udp       The transport protocol.
  *   published  port
  *   target     int 0..65535  Where the backend listens. With 0 it is draining for that port. */
 
@@ -93,10 +90,7 @@ extern "C" {
  *   node_address?  ip           The address of the node it runs on.
  *   draining?      bool         It keeps its flows and gets no new ones.
  *   targets?       [LbTarget]   They replace the targets of the service's ports, for this backend
- *                               alone.
- *   port?          port         Where it listens, if not at the port's target. Default: the target.
- *   node?          text         The id of the node it runs on.
- *   weight?        int 0.. = 1  Its relative share of connections. */
+ *                               alone. */
 
 /* A balanced service and its backends.
  * Object LbService:
@@ -112,11 +106,7 @@ extern "C" {
  *                               a client contacts drops all other packets, also those of flows from
  *                               before the list changed. A process of that node counts with its
  *                               source address, and a container of it as the ingress tunnel's
- *                               address. Default: every client.
- *   policy?        maglev|rr|wrr = maglev
- *                               How a backend is picked.
- *   affinity_s?    int 0.. = 0  A client keeps its backend for this many seconds after its last
- *                               packet. Default: 0 (no affinity). */
+ *                               address. Default: every client. */
 
 /* A service that apply could not put in force.
  * Object LbFailedService:
@@ -126,8 +116,6 @@ extern "C" {
 /* The counters of one service.
  * Object LbServiceStats:
  *   service       id
- *   packets?      int 0..  Packets since the service was first applied. Default: not counted.
- *   bytes?        int 0..  Bytes in the same period. Default: not counted.
  *   connections?  int 0..  Flows at this moment. Default: not counted. */
 
 /* A table in which a driver remembers flows.
@@ -153,8 +141,6 @@ typedef struct skep_lb_1 {
    *   scope       id
    *   endpoint    id
    *   netns?      path     Absolute path of its network namespace. Default: the node's own.
-   *   cgroup?     path     Absolute path of its cgroup.
-   *   ifindex?    int 1..  The index of its interface's host side.
    *   addresses   [cidr]   Its addresses in the scope.
    *   mac?        mac      Its hardware address.
    *   interface?  ifname   The name of its interface in netns.

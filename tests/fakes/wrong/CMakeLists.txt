@@ -92,7 +92,7 @@ endforeach()
 foreach(mistake
     nothing attaches-otherwise detach-of-unknown-fails always-drifts release-keeps one-scope-for-all
     applies-older takes-any-base full-state-adds removes-first one-bad-entry-stops-all
-    partial-takes-the-generation ignores-weights ignores-draining slow-with-many
+    partial-takes-the-generation ignores-draining slow-with-many
     removal-of-unknown-fails remembers-the-generation-alone every-page-is-the-last)
   wrong_driver(balancer ${mistake})
 endforeach()
@@ -108,7 +108,7 @@ foreach(mistake
 endforeach()
 foreach(mistake
     starves-a-backend draining-is-active never-removes never-cuts never-releases forgets-flows-at-start
-    only-claims-weights second-attach-detaches allows-everybody excepts-nothing opens-closed-ports)
+    second-attach-detaches allows-everybody excepts-nothing opens-closed-ports)
   wrong_driver(ebpf ${mistake})
 endforeach()
 foreach(mistake never-removes invents-an-ingress-tunnel reaches-nobody has-one-key adopts-nothing)

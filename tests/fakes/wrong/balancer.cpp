@@ -49,7 +49,6 @@ class Balancer final : public BalancerDriver {
   }
   BalancerCapabilities capabilities() override {
     BalancerCapabilities has;
-    has.weights = true;
     has.draining = true;
     has.max_backends = kBackendsMax;
     return has;
@@ -152,7 +151,6 @@ int64_t Balancer::apply(const LbApply& request) {
       continue;
     }
     for (auto& backend : service.backends) {
-      if (wrong("ignores-weights")) backend.weight = 1;
       if (wrong("ignores-draining")) backend.draining = false;
     }
     scope.services[service.service] = service;

@@ -35,13 +35,6 @@ const skep_instance* make(const skep_host* host) {
     Tampered::misread<skep_base_1, &skep_base_1::restore_done>(SKEP_BASE_1, R"("ids")",
                                                                R"("ids":[],"ignored")");
   }
-  if (wrong("only-claims-weights")) {
-    misapply(SKEP_LB_1, "weight", "ignored");
-    misapply(SKEP_LB_1, "wrr", "maglev");
-    Tampered::pretend<skep_base_1, &skep_base_1::capabilities>(SKEP_BASE_1, R"({
-      "ingress": true, "east_west": true, "needs_ingress_tunnel": true, "protocols": ["udp"],
-      "weights": true})");
-  }
   if (wrong("second-attach-detaches")) {
     static const skep_lb_1 right = Tampered::table<skep_lb_1>(SKEP_LB_1);
     Tampered::table<skep_lb_1>(SKEP_LB_1).endpoint_attach = [](void* self, skep_op* op,

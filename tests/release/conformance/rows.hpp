@@ -262,7 +262,6 @@ inline Group balancer_group() {
               {"balancer-removes-first", {"lb.apply.no-hole"}, {}},
               {"balancer-one-bad-entry-stops-all", {"lb.apply.partial"}, {}},
               {"balancer-partial-takes-the-generation", {"lb.apply.partial"}, {}},
-              {"balancer-ignores-weights", {"lb.apply.members"}, {}},
               {"balancer-ignores-draining", {"lb.apply.members"}, {}},
               {"balancer-removal-of-unknown-fails", {"lb.apply.changes"}, {}},
           }};
@@ -328,7 +327,6 @@ inline Group tampered_group() {
   return {"",
           {
               row("ebpf-starves-a-backend", {"lb.vip.spread", "lb.port.spread"}),
-              row("ebpf-only-claims-weights", {"lb.vip.weights", "lb.port.weights"}),
               row("ebpf-draining-is-active", {"lb.vip.draining", "lb.port.draining"}),
               row("ebpf-never-removes", {"lb.vip.removed", "lb.port.removed"}),
               row("ebpf-never-cuts", {"lb.vip.cut", "lb.port.cut"}),

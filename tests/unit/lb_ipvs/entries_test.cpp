@@ -10,7 +10,7 @@ namespace skep::lb_ipvs {
 namespace {
 
 Translator ingress() {
-  return Translator({.ingress = true, .scheduler = "wrr", .node_address = "192.0.2.1"});
+  return Translator({.ingress = true, .scheduler = "rr", .node_address = "192.0.2.1"});
 }
 
 sdk::LbService with_remote_backends(size_t count) {
@@ -29,18 +29,10 @@ TEST_CASE("a service that IPVS can't serve is refused with the reason") {
     CHECK_THROWS_WITH(ingress().entries_of(service), "lb-ipvs doesn't support " + what);
     service = with_remote_backends(1);
   };
-  service.ports[0].protocol = "sctp";
-  refuses("sctp");
-  service.ports[0].mode = "host";
-  refuses("host-mode ports");
-  service.backends[0].weight = 65'536;
-  refuses("weights above 65535");
   service.backends[0].address = "fd00::1";
   refuses("the address fd00::1");
   service.allow = {"fd00::/8"};
   refuses("the network fd00::/8");
-  service.affinity_s = 86'401;
-  refuses("an affinity of more than a day");
 }
 
 TEST_CASE("a backend keeps its real server when the port's target changes for the others") {

@@ -138,7 +138,7 @@ TEST_CASE("an endpoint is attached once, and a conflicting attach is refused") {
   json request = {{"scope", "net"}, {"endpoint", "e"}, {"addresses", {"10.0.0.2/24"}}};
   CHECK(host.lb(&skep_lb_1::endpoint_attach, request).status == SKEP_OK);
   CHECK(host.lb(&skep_lb_1::endpoint_attach, request).status == SKEP_OK);
-  request["ifindex"] = 7;
+  request["interface"] = "eth7";
   CHECK(host.lb(&skep_lb_1::endpoint_attach, request).status == SKEP_E_EXISTS);
   CHECK(host.lb(&skep_lb_1::endpoint_detach, request).status == SKEP_OK);
   CHECK(host.lb(&skep_lb_1::endpoint_detach, request).status == SKEP_OK);
@@ -157,7 +157,7 @@ TEST_CASE("an invalid entry is reported by position, and nothing is applied") {
   CHECK(refusal("/ports/0/published", 0) ==
         "\"upsert[1].ports[0].published\" must be from 1 to 65535");
   CHECK(refusal("/ports/0/protocol", "icmp") ==
-        "\"upsert[1].ports[0].protocol\" must be one of \"tcp\", \"udp\", \"sctp\"");
+        "\"upsert[1].ports[0].protocol\" must be one of \"tcp\", \"udp\"");
   CHECK(refusal("/backends/1/address", "localhost") ==
         "\"upsert[1].backends[1].address\" must be an IP address");
   CHECK(refusal("/backends/1/task", nullptr) == "\"upsert[1].backends[1].task\" is missing");

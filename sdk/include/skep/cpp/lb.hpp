@@ -4,7 +4,7 @@
 // skep/lb.h specifies each operation. The C++ structs and methods are in lb_operations.hpp, which
 // is generated from it.
 //
-// This layer validates every entry of a request (a port from 1 to 65535, a protocol, a policy).
+// This layer validates every entry of a request (a port from 1 to 65535, a protocol, an address).
 // Apply::step() tells from an update's generation whether it is stale, a delta or a full state, so
 // that all drivers agree. The driver itself must leave unchanged entries untouched, add before
 // removing, and adopt its kernel state after a restart.
@@ -27,7 +27,7 @@ inline int64_t target_of(const LbBackend& backend, const LbPort& port) {
   for (const LbTarget& own : backend.targets) {
     if (own.published == port.published && own.protocol == port.protocol) return own.target;
   }
-  return backend.port.value_or(port.target);
+  return port.target;
 }
 
 // The error for apply() to throw when some services failed and the others took effect.
