@@ -5,7 +5,7 @@
 // (folders.hpp) and the kernel's mounts (mounts.hpp). Both outlive the driver, so a restart loses
 // and repeats nothing. A removed volume disappears immediately and is deleted in the background
 // (sweeper.hpp); deletion resumes after a restart. Any number of containers on the node may use a
-// volume and write to it (sharing mode "all").
+// volume and write to it.
 //
 // Calls for one volume never overlap. Calls for different volumes share only the file system and
 // the allocation of project ids for disk quotas (quota.hpp).

@@ -1,5 +1,5 @@
 // Conformance cases for `publish` and `unpublish`, which mount and unmount a volume for a holder: a
-// repeated call, a second holder, an unknown volume, the last holder leaving, and sharing modes.
+// repeated call, a second holder, an unknown volume, and the last holder leaving.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 
@@ -14,7 +14,7 @@ namespace {
 constexpr Rule kPublishRule{
     "volume.h publish",
     "publish answers a folder in the host's mount namespace; a repeated call gives the same path, "
-    "an unknown volume is NOTFOUND, and a holder that the sharing forbids is PRECONDITION"};
+    "and an unknown volume is NOTFOUND"};
 constexpr Rule kUnpublishRule{"volume.h unpublish",
                               "when no holder is left, what publish mounted is unmounted and "
                               "leaves mounts; an "
@@ -140,35 +140,10 @@ Status read_only_and_writer(Run& run) {
   return use.write(writer.text("path"), "a");
 }
 
-// Tests one mode of sharing a volume between containers: `word` is a value of Docker's
-// AccessMode.Sharing, such as "readonly". The driver must honor the mode if its capabilities list
-// it, and reject it otherwise.
-Status sharing(Run& run, const std::string& word) {
-  SKEP_TRY_ASSIGN(Driver* const driver, run.started());
-  const Outcome told = driver->call(base("capabilities"), json::object());
-  SKEP_TRY(run.ok(told));
-  const json words = told.reply.value("sharing", json::array({"all"}));
-  const bool has = std::find(words.begin(), words.end(), word) != words.end();
-  json request = volume_create(run, "kit-" + run.unique() + "-shared");
-  request["sharing"] = word;
-  const Outcome made = driver->call(volume("create"), request);
-  if (!has) return run.fails(made, {SKEP_E_UNIMPLEMENTED});
-  SKEP_TRY(run.ok(made));
-  VolumeUse use(run, *driver, request, made.field("handle"));
-  const bool readers_only = word == "readonly";
-  SKEP_TRY(run.ok(use.publish("c1", {}, {{"read_only", readers_only}})));
-  SKEP_TRY(run.ok(use.publish("c1", {}, {{"read_only", readers_only}})));  // a retry
-  const Outcome writer = use.publish("c2", {"c1"});
-  SKEP_TRY(run.fails(writer, {SKEP_E_PRECONDITION}));
-  if (!readers_only) SKEP_TRY(run.fails_naming(writer, {SKEP_E_PRECONDITION}, "c1"));
-  const Outcome reader = use.publish("c2", {"c1"}, {{"read_only", true}});
-  return word == "none" ? run.fails(reader, {SKEP_E_PRECONDITION}) : run.ok(reader);
-}
-
 }  // namespace
 
 std::vector<Case> volume_publish_cases() {
-  std::vector<Case> all{
+  return {
       {"volume.publish.same-again", "a repeated publish gives the same path", kPublishRule,
        same_again},
       {"volume.publish.folder", "the path is a folder of the host that can be written",
@@ -191,14 +166,6 @@ std::vector<Case> volume_publish_cases() {
       {"volume.unpublish.last", "the last unpublish unmounts, and mounts reports that",
        kUnpublishRule, last_one_unmounts},
   };
-  for (const std::string_view word : {"none", "onewriter", "readonly"}) {
-    all.push_back(
-        {fmt::format("volume.sharing.{}", word),
-         fmt::format("sharing {} is enforced, or refused by a driver that does not support it",
-                     word),
-         kPublishRule, [word](Run& run) { return sharing(run, std::string(word)); }});
-  }
-  return all;
 }
 
 }  // namespace skep::conformance

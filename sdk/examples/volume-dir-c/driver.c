@@ -45,14 +45,6 @@ struct driver {
 
 /* Checks the arguments of create. *options is {} or points into the request. */
 static skep_status check_arguments(const cJSON* request, const cJSON** options, skep_failure* why) {
-  const cJSON* sharing = skep_field(request, "sharing");
-  if (sharing != NULL && !cJSON_IsString(sharing)) {
-    return skep_fail(why, SKEP_E_INVALID, "\"sharing\" must be text");
-  }
-  if (sharing != NULL && strcmp(sharing->valuestring, "all") != 0) {
-    return skep_fail(why, SKEP_E_UNIMPLEMENTED,
-                     "this driver has no volumes with the sharing \"%.64s\"", sharing->valuestring);
-  }
   if (skep_field(request, "capacity_bytes") != NULL) {
     return skep_fail(why, SKEP_E_INVALID,
                      "\"capacity_bytes\": this driver can't limit a volume's size");
@@ -386,7 +378,6 @@ static skep_status capabilities(struct driver* self, const cJSON* request, cJSON
   (void)request;
   (void)why;
   cJSON_AddStringToObject(reply, "scope", "local");
-  cJSON_AddItemToArray(cJSON_AddArrayToObject(reply, "sharing"), cJSON_CreateString("all"));
   return SKEP_OK;
 }
 

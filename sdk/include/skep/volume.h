@@ -12,8 +12,7 @@
  *
  * "handle" is what create returned; it is null or absent if that reply was lost.
  *
- * The host enforces sharing between the tasks of a cluster volume, and passes no "sharing". The
- * life of such a volume:
+ * The host decides which containers may share a volume. The life of a cluster volume:
  *
  *     create, attach, stage, publish ... unpublish, unstage, detach, remove
  *     its node is silent:  fence, detach{force, fenced}, attach to the next node, stage there
@@ -66,8 +65,6 @@ extern "C" {
 /* The reply of skep.base/1 capabilities.
  * Object VolumeCapabilities:
  *   scope?    local|global = local  Whether a name is unique on this node or in the cluster.
- *   sharing?  [all|readonly|onewriter|none] = all
- *                                   The sharing modes that create accepts; always includes all.
  *   cluster?  ClusterCapabilities   Only a driver with this field has cluster volumes. */
 
 /* A mount that the driver has made.
@@ -86,10 +83,6 @@ typedef struct skep_volume_1 {
    *   volume           id
    *   options?         map      The user's driver-specific --opt values.
    *   capacity_bytes?  int 1..  The requested capacity in bytes. Default: no limit.
-   *   sharing?         all|readonly|onewriter|none = all
-   *                             As Docker's AccessMode.Sharing. all: any number of holders;
-   *                             readonly: any number, none writing; onewriter: any number, one
-   *                             writing; none: one holder.
    *   secrets?         secrets
    *   cluster?         bool     It is a cluster volume. The call is then a controller call, and
    *                             adopts a volume that the storage has already.
@@ -109,7 +102,6 @@ typedef struct skep_volume_1 {
    * Errors:
    *   EXISTS         the name exists with other arguments
    *   INVALID        an option that the driver does not know, or a bad value; the message names it
-   *   UNIMPLEMENTED  the driver doesn't support this sharing mode
    *   EXHAUSTED      no space
    * [changes volume] [120 s] */
   skep_call create;
@@ -171,7 +163,6 @@ typedef struct skep_volume_1 {
    *   path        path     A directory in the host's mount namespace.
    * Errors:
    *   NOTFOUND      there is no such volume
-   *   PRECONDITION  the sharing mode forbids another holder; the message names the current one
    * [changes volume] [60 s] */
   skep_call publish;
 

@@ -79,7 +79,7 @@ foreach(mistake
     path-is-not-there counts-holders-itself unmounts-under-the-others never-unmounts mounts-tells-nothing
     usage-is-made-up takes-unknown-options leaves-half-made names-lead-out full-disk-is-internal
     logs-secrets keeps-secrets publish-stacks-mounts reader-makes-it-read-only unknown-holder-fails
-    sharing-is-not-told none-is-shared onewriter-has-two readonly-is-written takes-bad-values
+    takes-bad-values
     detaches-unfenced)
   wrong_driver(volumes ${mistake})
 endforeach()

@@ -106,7 +106,7 @@ void Volumes::check_options(const json& request) {
 
 json Volumes::args_of(const json& request) {
   json args = json::object();
-  for (const char* const member : {"options", "capacity_bytes", "sharing", "secrets"}) {
+  for (const char* const member : {"options", "capacity_bytes", "secrets"}) {
     const bool kept = std::strcmp(member, "secrets") != 0 || wrong("keeps-secrets");
     if (kept && request.contains(member)) args[member] = request[member];
   }
@@ -135,10 +135,9 @@ json Volumes::reconfigure(const json& request) {
 }
 
 json Volumes::capabilities(const json&) {
-  json all{{"scope", "local"}, {"sharing", {"all", "readonly", "onewriter", "none"}}};
-  if (wrong("sharing-is-not-told")) all.erase("sharing");
+  json all{{"scope", "local"}};
   if (wrong("unknown-scope")) all["scope"] = "here";
-  if (wrong("capabilities-change") && ++asked_ % 2 == 0) all["sharing"] = {"all"};
+  if (wrong("capabilities-change") && ++asked_ % 2 == 0) all["scope"] = "global";
   return all;
 }
 

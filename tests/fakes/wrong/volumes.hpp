@@ -110,8 +110,7 @@ class Volumes {
     std::string name;
     json args;
     std::vector<std::string> holders;
-    std::set<std::string> readers = {};  // read-only holders seen since startup
-    bool forgotten = false;              // found on disk, and not restored
+    bool forgotten = false;  // found on disk, and not restored
   };
 
   static const void* get_interface(void* self, const char* id);
@@ -137,7 +136,6 @@ class Volumes {
   Volume& find(const std::string& name);
   json told(const Volume& volume);
   void make(const std::string& name, const json& args, const json& request);
-  void check_sharing(const Volume& volume, const json& others, bool reads) const;
   void write_what_waits();
   void take(const std::string& name);
   void mount_once(const std::string& name);

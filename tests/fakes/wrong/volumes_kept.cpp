@@ -87,10 +87,6 @@ json Volumes::create(const json& request) {
   check_in_service();
   const std::string name = name_of(request);
   if (wrong("logs-secrets")) log("create " + request.dump());
-  const std::string sharing = request.value("sharing", "all");
-  if (sharing != "all" && sharing != "readonly" && sharing != "onewriter" && sharing != "none") {
-    throw Failure{SKEP_E_UNIMPLEMENTED, "there is no sharing " + sharing};
-  }
   const json args = args_of(request);
   if (const auto there = volumes_.find(name); there != volumes_.end()) {
     if (wrong("refuses-what-was-forgotten") && there->second.forgotten) {
@@ -194,21 +190,6 @@ void Volumes::unmount(const std::string& name) {
   fs::remove(place, ignored);
 }
 
-// A holder from before a restart has unknown access, so assume that it writes.
-void Volumes::check_sharing(const Volume& volume, const json& others, bool reads) const {
-  const std::string sharing = volume.args.value("sharing", "all");
-  if (sharing == "readonly" && !reads && !wrong("readonly-is-written")) {
-    throw Failure{SKEP_E_PRECONDITION, volume.name + " is there to be read"};
-  }
-  for (const std::string other : others) {
-    const bool alone = sharing == "none" && !wrong("none-is-shared");
-    const bool writes = !reads && !volume.readers.contains(other);
-    if (alone || (sharing == "onewriter" && writes && !wrong("onewriter-has-two"))) {
-      throw Failure{SKEP_E_PRECONDITION, volume.name + " is held by " + other};
-    }
-  }
-}
-
 json Volumes::publish(const json& request) {
   check_in_service();
   const std::string name = name_of(request);
@@ -222,9 +203,7 @@ json Volumes::publish(const json& request) {
     throw Failure{SKEP_E_PRECONDITION, name + " is held by another"};
   }
   const bool reads = request.value("read_only", false);
-  check_sharing(volume, request.value("holders", json::array()), reads);
   mount_once(name);
-  if (reads) volume.readers.insert(holder);
   if (reads && mounts_ && wrong("reader-makes-it-read-only")) {
     const std::string place = target(name);
     ::mount(nullptr, place.c_str(), nullptr, MS_REMOUNT | MS_BIND | MS_RDONLY, nullptr);
@@ -249,7 +228,6 @@ json Volumes::unpublish(const json& request) {
   if (wrong("unknown-holder-fails") && std::ranges::find(holders, holder) == holders.end()) {
     throw Failure{SKEP_E_NOTFOUND, name + " is not held by " + holder};
   }
-  found->second.readers.erase(holder);
   if (wrong("counts-holders-itself")) {
     if (const auto one = std::ranges::find(holders, holder); one != holders.end()) {
       holders.erase(one);

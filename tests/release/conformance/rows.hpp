@@ -184,8 +184,8 @@ inline Group volume_group() {
           }};
 }
 
-inline Group sharing_group() {
-  return {"volume.publish.*,volume.unpublish.*,volume.sharing.*,volume.detach.*",
+inline Group publish_group() {
+  return {"volume.publish.*,volume.unpublish.*,volume.detach.*",
           {
               {"volumes-publish-stacks-mounts",
                {"volume.publish.same-again"},
@@ -194,12 +194,6 @@ inline Group sharing_group() {
               {"volumes-unknown-holder-fails",
                {"volume.unpublish.unknown-holder"},
                {"volume.unpublish.last"}},
-              {"volumes-none-is-shared", {"volume.sharing.none"}, {}},
-              {"volumes-onewriter-has-two", {"volume.sharing.onewriter"}, {}},
-              {"volumes-readonly-is-written", {"volume.sharing.readonly"}, {}},
-              {"volumes-sharing-is-not-told",
-               {"volume.sharing.none", "volume.sharing.onewriter", "volume.sharing.readonly"},
-               {}},
               {"volumes-detaches-unfenced", {"volume.detach.fencing"}, {}},
           }};
 }
@@ -374,7 +368,7 @@ inline std::vector<Group> all_groups() {
   return {
       loading_group(), base_group(),     request_group(),       completion_group(),
       silence_group(), life_group(),     cancelled_group(),     restart_group(),
-      kill_group(),    volume_group(),   sharing_group(),       cluster_group(),
+      kill_group(),    volume_group(),   publish_group(),       cluster_group(),
       create_group(),  balancer_group(), many_services_group(), balancer_restart_group(),
       network_group(), traffic_group(),  tampered_group(),      network_restart_group(),
   };

@@ -130,7 +130,7 @@ TEST_CASE("mistakes around restarts are caught", "[restart]") {
 }
 TEST_CASE("mistakes with volumes and holders are caught", "[volume]") {
   check_group(volume_group());
-  check_group(sharing_group());
+  check_group(publish_group());
   check_group(cluster_group());
 }
 TEST_CASE("mistakes with volume parameters are caught", "[create]") {

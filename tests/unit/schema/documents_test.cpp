@@ -35,8 +35,7 @@ TEST_CASE("every published schema compiles") {
 TEST_CASE("a valid document is accepted, even with unknown members") {
   CHECK(volume("create", Part::request, R"({"volume":"data"})") == "fits");
   CHECK(volume("create", Part::request,
-               R"({"volume":"data","options":{"size":"1g"},"sharing":"none","new":[1]})") ==
-        "fits");
+               R"({"volume":"data","options":{"size":"1g"},"cluster":true,"new":[1]})") == "fits");
   CHECK(volume("publish", Part::reply, R"({"path":"/srv/data"})") == "fits");
 }
 
@@ -48,8 +47,8 @@ TEST_CASE("the error for an invalid document names operation, part and field") {
   CHECK_THAT(volume("list", Part::reply,
                     R"({"volumes":[{"volume":"a","handle":1},{"volume":2,"handle":1}]})"),
              Contains("/volumes/1/volume: "));
-  CHECK_THAT(volume("create", Part::request, R"({"volume":"data","sharing":"some"})"),
-             Contains("/sharing: "));
+  CHECK_THAT(volume("create", Part::request, R"({"volume":"data","cluster":"some"})"),
+             Contains("/cluster: "));
   CHECK_THAT(volume("create", Part::request, R"({"volume":"data","capacity_bytes":"1"})"),
              Contains("/capacity_bytes: "));
   CHECK_THAT(volume("create", Part::request, "{"), Contains("the document is no JSON"));

@@ -1,4 +1,4 @@
-// Tests how VolumeDriver handles holders, paging, sharing modes and missing volumes.
+// Tests how VolumeDriver handles holders, paging and missing volumes.
 // SPDX-License-Identifier: Apache-2.0
 #include <sys/resource.h>
 #include <sys/stat.h>
@@ -21,7 +21,6 @@ class InMemory final : public VolumeDriver {
   std::vector<std::string> names;
   std::string path = "/p";
 
-  VolumeCapabilities capabilities() override { return {"local", {"all", "none"}}; }
   void validate(const CreateVolume& request) override {
     only_known_options(request.options, {"known"});
   }
@@ -108,15 +107,11 @@ TEST_CASE("removing a missing volume succeeds") {
   CHECK(host.unpublish("nobody").status == SKEP_OK);
 }
 
-TEST_CASE("create refuses unknown options and sharing modes") {
+TEST_CASE("create refuses unknown options") {
   Volumes host;
   const auto option = host.make("v", {{"options", {{"odd", "1"}}}});
   CHECK(option.status == SKEP_E_INVALID);
   CHECK(option.error == "there is no option \"odd\"");
-  CHECK(host.make("v", {{"sharing", "onewriter"}}).status == SKEP_E_UNIMPLEMENTED);
-  CHECK(host.make("v", {{"sharing", "none"}}).status == SKEP_OK);
-  CHECK(host.base(&skep_base_1::capabilities).reply ==
-        json{{"scope", "local"}, {"sharing", {"all", "none"}}});
 }
 
 TEST_CASE("paging lists each remaining volume exactly once while others come and go") {

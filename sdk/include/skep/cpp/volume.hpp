@@ -5,10 +5,9 @@
 // which is generated from it.
 //
 // This layer tracks the holders that skepd last reported and refuses to remove a volume in use
-// (SKEP_E_BUSY, naming a holder). It also rejects unsupported sharing modes (SKEP_E_UNIMPLEMENTED),
-// paginates `list`, and treats removing something that doesn't exist as success. The driver itself
-// must ensure that create returns the same reply for the same arguments and SKEP_E_EXISTS for
-// different ones, and that an error leaves nothing behind.
+// (SKEP_E_BUSY, naming a holder). It also paginates `list`, and treats removing something that
+// doesn't exist as success. The driver itself must ensure that create returns the same reply for the
+// same arguments and SKEP_E_EXISTS for different ones, and that an error leaves nothing behind.
 //
 // Methods return the reply or throw Failure with a code; see driver.hpp for other exceptions.
 // SPDX-License-Identifier: Apache-2.0
@@ -144,11 +143,6 @@ class VolumeDriver : public VolumeOperations {
   }
 
   CreatedVolume serve_create(const CreateVolume& request) final {
-    const std::vector<std::string> has = capabilities().sharing;
-    if (std::find(has.begin(), has.end(), request.sharing) == has.end()) {
-      throw Failure(SKEP_E_UNIMPLEMENTED,
-                    "this driver has no volumes with the sharing \"" + request.sharing + "\"");
-    }
     validate(request);
     return create(request);
   }
