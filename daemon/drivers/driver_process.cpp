@@ -98,12 +98,8 @@ void DriverProcess::start(std::shared_ptr<PendingCall> call) {
     return;
   }
   const uint64_t number = call->number;
-  // Calls with the same key run in order. A driver that does its own locking doesn't need that, so
-  // its calls get an empty key.
-  const bool concurrent = (facts_.flags & SKEP_PLUGIN_CONCURRENT) != 0;
-  const std::string_view key = concurrent ? std::string_view() : std::string_view(call->key);
   in_flight_.emplace(number, InFlight{call, nullptr});
-  helper_->call(*call->operation, number, key, call->deadline_ms, call->request);
+  helper_->call(*call->operation, number, call->key, call->deadline_ms, call->request);
 }
 
 void DriverProcess::give_up(uint64_t number) {

@@ -59,9 +59,7 @@ DriverFacts facts_of(const skep_plugin& plugin) {
   facts.known = true;
   if (SKEP_HAS(&plugin, skep_plugin, config_schema)) facts.config_schema = plugin.config_schema;
   if (SKEP_HAS(&plugin, skep_plugin, options_schema)) facts.options_schema = plugin.options_schema;
-  if (plugin.struct_size >= offsetof(skep_plugin, flags) + sizeof(plugin.flags)) {
-    facts.flags = plugin.flags;
-  }
+  facts.flags = plugin.flags;
   return facts;
 }
 
@@ -118,9 +116,6 @@ asio::awaitable<Status> InProcess::await_first_start(std::optional<base::MonoTim
 }
 
 void InProcess::start(std::shared_ptr<PendingCall> call) {
-  // Calls with the same key run in order. A driver that does its own locking doesn't need that, so
-  // its calls get an empty key.
-  std::string key = (facts_.flags & SKEP_PLUGIN_CONCURRENT) != 0 ? std::string() : call->key;
   const uint64_t number = call->number;
   auto job = [table = table_, instance = instance_.get(), call] {
     if (call->cancelled) {
@@ -131,7 +126,7 @@ void InProcess::start(std::shared_ptr<PendingCall> call) {
     instance->call(*call->operation, call->number, call->request);
   };
   try {
-    if (instance_ && workers_->run(std::move(key), std::move(job))) return;
+    if (instance_ && workers_->run(call->key, std::move(job))) return;
     table_->finish(number, fail(ErrorKind::cancelled, "the driver is being stopped"));
   } catch (const std::system_error& error) {
     table_->finish(number, fail(ErrorKind::exhausted,

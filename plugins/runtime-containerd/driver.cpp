@@ -92,10 +92,7 @@ class ContainerdDriver final : public sdk::Driver {
   }
   const void* interface(std::string_view id) noexcept override;
 
-  json capabilities(const json&) {
-    return {{"exec", true},  {"images", true}, {"tty", true},
-            {"stats", true}, {"init", true},   {"confinement", true}};
-  }
+  json capabilities(const json&) { return {{"init", true}, {"confinement", true}}; }
   json configure(const json& request);
   json probe(const json&);
   json restore(const json& request) {

@@ -91,8 +91,7 @@ LOCK_FIELD(skep_instance, get_interface, 16, const void* (*)(void*, const char*)
 LOCK_FIELD(skep_instance, destroy, 24, void (*)(void*));
 LOCK_FIELD(skep_instance, cancel, 32, void (*)(void*, skep_op*));
 
-LOCK_VALUE(SKEP_PLUGIN_CONCURRENT, 1);
-LOCK_VALUE(SKEP_PLUGIN_PROCESS_ONLY, 2);
+LOCK_VALUE(SKEP_PLUGIN_PROCESS_ONLY, 1);
 
 LOCK_SIZE(skep_plugin, 80);
 LOCK_FIELD(skep_plugin, struct_size, 0, uint32_t);

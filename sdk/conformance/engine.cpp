@@ -197,8 +197,7 @@ class InProcess : public Engine {
 
   void call(const host::Operation& operation, uint64_t number, std::string_view key, int64_t,
             std::string_view request) override {
-    const bool ordered = (instance_->descriptor().flags & SKEP_PLUGIN_CONCURRENT) == 0;
-    pool_->run(ordered && !key.empty() ? std::string(key) : std::string(),
+    pool_->run(std::string(key),
                [instance = instance_.get(), &operation, number, text = std::string(request)] {
                  instance->call(operation, number, text);
                });

@@ -278,12 +278,9 @@ typedef struct skep_instance {
   void (*cancel)(void* self, skep_op* op);
 } skep_instance;
 
-/* skep_plugin.flags: calls that change the same object may overlap too; the driver does its own
- * locking. */
-#define SKEP_PLUGIN_CONCURRENT 1u
 /* skep_plugin.flags: the driver's language runtime (Go, ...) has its own threads or signal
  * handlers, so it never runs in-process. */
-#define SKEP_PLUGIN_PROCESS_ONLY 2u
+#define SKEP_PLUGIN_PROCESS_ONLY 1u
 
 /* The driver as a whole. Static data: valid as long as the library is mapped. */
 typedef struct skep_plugin {

@@ -25,10 +25,6 @@ extern "C" {
 
 /* The reply of skep.base/1 capabilities.
  * Object RuntimeCapabilities:
- *   exec?         bool  Has skep.runtime.exec/1.
- *   images?       bool  Has skep.runtime.images/1.
- *   tty?          bool  Accepts "tty": true.
- *   stats?        bool  The stats operation returns metrics.
  *   confinement?  bool  Honours no_new_privileges and seccomp_profile. Other drivers are not sent
  *                       them.
  *   init?         bool  Accepts "init": true. */
@@ -165,7 +161,6 @@ typedef struct skep_runtime_1 {
    *   reason?           text      A human-readable cause when unhealthy.
    *   name              text 1..  What runs the containers: containerd.
    *   version           text      Its version; empty while it is unreachable.
-   *   runtime_version?  text      The low-level runtime's version. Default: unknown.
    * [streams] */
   skep_call fingerprint;
 

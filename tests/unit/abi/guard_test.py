@@ -85,7 +85,7 @@ CHANGES = [
     ("shrink a limit", [("abi.h", "#define SKEP_ID_MAX 128u", "#define SKEP_ID_MAX 64u")], LAYOUT),
     ("raise a limit", [("abi.h", "#define SKEP_ERROR_MAX (8u << 10)", "#define SKEP_ERROR_MAX (16u << 10)")], LAYOUT),
     ("give a flag another bit",
-     [("abi.h", "#define SKEP_PLUGIN_PROCESS_ONLY 2u", "#define SKEP_PLUGIN_PROCESS_ONLY 4u")], LAYOUT),
+     [("abi.h", "#define SKEP_PLUGIN_PROCESS_ONLY 1u", "#define SKEP_PLUGIN_PROCESS_ONLY 4u")], LAYOUT),
     ("give an interface another name",
      [("volume.h", '#define SKEP_VOLUME_1 "skep.volume/1"', '#define SKEP_VOLUME_1 "skep.volume/2"')], {"lock"}),
     ("raise the major", [("abi.h", "#define SKEP_ABI_MAJOR 1", "#define SKEP_ABI_MAJOR 2")], LAYOUT),
