@@ -278,8 +278,9 @@ Status compare(const skep_plugin& descriptor, const PluginIdentity& identity,
                                         std::string(in_descriptor) +
                                         "\" in its descriptor; its author must make them agree");
   };
-  // The fields after `create` were appended over time. An older driver may lack them.
-  constexpr size_t kSizeMin = offsetof(skep_plugin, create) + sizeof(descriptor.create);
+  // The descriptor of ABI 1.0 ends with this field.
+  constexpr size_t kSizeMin =
+      offsetof(skep_plugin, options_schema) + sizeof(descriptor.options_schema);
   if (descriptor.struct_size < kSizeMin) {
     return differs("size", "at least " + std::to_string(kSizeMin),
                    std::to_string(descriptor.struct_size));
@@ -333,7 +334,7 @@ Result<const skep_plugin*> query(CheckedFile file) {
 }
 
 bool is_whole(const skep_instance* instance) {
-  constexpr size_t kSizeMin = offsetof(skep_instance, destroy) + sizeof(instance->destroy);
+  constexpr size_t kSizeMin = offsetof(skep_instance, cancel) + sizeof(instance->cancel);
   return instance != nullptr && instance->struct_size >= kSizeMin &&
          instance->get_interface != nullptr && instance->destroy != nullptr;
 }

@@ -96,8 +96,8 @@ class Instance {
   Instance& operator=(const Instance&) = delete;
 
   const PluginIdentity& identity() const;
-  // The library's static self-description. Check struct_size (as SKEP_HAS does) before using a
-  // field.
+  // The library's static self-description. It has all fields of ABI 1.0; check struct_size before
+  // using a later one.
   const skep_plugin& descriptor() const;
 
   // Whether the driver implements this operation: it has the operation's interface, and that

@@ -93,8 +93,7 @@ Result<std::unique_ptr<Instance>> load(const Hello& hello, HostLink& link) {
 void tell_ready(Output& output, const Instance& instance) {
   const skep_plugin* descriptor = &instance.descriptor();
   Ready ready;
-  const size_t flags_end = offsetof(skep_plugin, flags) + sizeof(descriptor->flags);
-  if (descriptor->struct_size >= flags_end) ready.flags = descriptor->flags;
+  ready.flags = descriptor->flags;
   if (SKEP_HAS(descriptor, skep_plugin, config_schema)) {
     ready.config_schema = descriptor->config_schema;
   }
