@@ -177,7 +177,7 @@ class EbpfBalancer final : public sdk::BalancerDriver {
     return ended.count;
   }
 
-  sdk::LbState in_force(const std::string& id) override {
+  sdk::LbState dump(const std::string& id) override {
     const std::scoped_lock lock(mutex_);
     const Services& services = *applied_scope(id).services;
     return {services.generation(), services.in_force()};
@@ -200,7 +200,7 @@ class EbpfBalancer final : public sdk::BalancerDriver {
         drift.push_back("endpoint " + task.endpoint + " lacks its programs");
       }
     });
-    if (in_use) absent_is_done([&] { scope.overlay->compare(scope.ingress_tunnel, drift); });
+    if (in_use) ignore_not_found([&] { scope.overlay->compare(scope.ingress_tunnel, drift); });
     return drift;
   }
 
@@ -226,7 +226,7 @@ class EbpfBalancer final : public sdk::BalancerDriver {
       if (scope.overlay) scope.overlay->forget(entry.first);
     }
     if (id != kIngressScope && scope.ingress_tunnel)
-      absent_is_done([&] { Overlay::detach_ingress_tunnel(*scope.ingress_tunnel); });
+      ignore_not_found([&] { Overlay::detach_ingress_tunnel(*scope.ingress_tunnel); });
     if (scope.services) scope.services->clear();
     scopes_.erase(id);
     free_unused_maps();
@@ -261,7 +261,7 @@ class EbpfBalancer final : public sdk::BalancerDriver {
   static void for_each_task(const Scope& scope,
                             const std::function<void(const sdk::LbEndpoint&)>& visit) {
     for (const auto& entry : scope.endpoints) {
-      if (is_task(entry.second)) absent_is_done([&] { visit(entry.second); });
+      if (is_task(entry.second)) ignore_not_found([&] { visit(entry.second); });
     }
   }
 

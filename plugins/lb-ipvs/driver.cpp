@@ -339,7 +339,7 @@ class IpvsBalancer final : public sdk::BalancerDriver {
     return is_applied(id) ? scope(id).cut(task) : 0;
   }
 
-  sdk::LbState in_force(const std::string& id) override {
+  sdk::LbState dump(const std::string& id) override {
     const std::scoped_lock lock(mutex_);
     return applied_scope(id).in_force();
   }

@@ -77,7 +77,7 @@ json run_plugin(const Programs& programs, const std::string& verb, const Attachm
 }  // namespace
 
 std::string Programs::find(const std::string& type) const {
-  sdk::only_file_name(type, "type");
+  sdk::require_file_name(type, "type");
   for (const std::string& folder : folders) {
     if (std::string path = folder + "/" + type; access(path.c_str(), X_OK) == 0) return path;
   }

@@ -29,11 +29,11 @@ void read_options(const sdk::TextMap& given, Network& network) {
   };
   json plugin = {{"cniVersion", "0.4.0"}, {"name", "skep"}, {"type", network.driver}};
   if (network.driver == "macvlan") {
-    sdk::only_known_options(given, {"parent", "macvlan_mode", kMtuOption});
+    sdk::require_known_options(given, {"parent", "macvlan_mode", kMtuOption});
     plugin["mode"] = choice("macvlan_mode", {"bridge", "private", "vepa", "passthru"});
     plugin["capabilities"]["mac"] = plugin["mode"] != "passthru";
   } else {
-    sdk::only_known_options(given, {"parent", "ipvlan_mode", "ipvlan_flag", kMtuOption});
+    sdk::require_known_options(given, {"parent", "ipvlan_mode", "ipvlan_flag", kMtuOption});
     plugin["mode"] = choice("ipvlan_mode", {"l2", "l3", "l3s"});
     network.flag = choice("ipvlan_flag", {"bridge", "private", "vepa"});
   }
@@ -88,7 +88,7 @@ void create_vlan(net::Netlink& netlink, const std::string& name, net::LinkGroup 
 }  // namespace
 
 Network read_network(const sdk::CreateNetwork& request, const std::string& folder) {
-  sdk::only_file_name(request.driver, "driver");
+  sdk::require_file_name(request.driver, "driver");
   const auto subnet = sdk::Ipv4Subnet::read(request.subnet, "subnet");
   Network network{request.driver, subnet.text(), request.gateway, request.mtu};
   if (network.gateway.empty()) network.gateway = sdk::Ipv4Subnet::text_of(subnet.first + 1);
@@ -97,7 +97,7 @@ Network read_network(const sdk::CreateNetwork& request, const std::string& folde
   if (network.driver == "macvlan" || network.driver == "ipvlan") {
     read_options(request.options, network);
   } else {
-    sdk::only_known_options(request.options, {kMtuOption});
+    sdk::require_known_options(request.options, {kMtuOption});
     network.plugins = read_conflist(folder + "/" + network.driver + ".conflist");
   }
   if (request.options.contains(kMtuOption)) {

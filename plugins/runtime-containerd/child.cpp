@@ -83,7 +83,7 @@ Descriptor lock_root(const std::filesystem::path& folder) {
   while (flock(lock.get(), LOCK_EX | LOCK_NB) != 0) {
     if (errno != EWOULDBLOCK) throw sdk::Failure(SKEP_E_INTERNAL, "can't lock " + folder.string());
     std::this_thread::sleep_for(std::chrono::milliseconds(10));
-    sdk::end_if_unwanted();
+    sdk::throw_if_cancelled();
     if (std::chrono::steady_clock::now() > deadline) {
       throw sdk::Failure(SKEP_E_BUSY,
                          "files are being copied to or from the stopped container; try again when "

@@ -304,7 +304,7 @@ void Containers::populate_mounts(const Draft& draft) {
     filling.target = mount.at("target").get<std::string>();
     filling.layers = layers_of(draft.snapshot);
     filling.state = config_.data_dir / "populate";
-    filling.check = [] { sdk::end_if_unwanted(kUndoMs); };
+    filling.check = [] { sdk::throw_if_cancelled(kUndoMs); };
     filling.program = config_.copy_program;
     populate(filling);
   }

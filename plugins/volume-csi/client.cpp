@@ -68,7 +68,7 @@ void await_call(grpc_completion_queue* queue, grpc_call* call) {
   while (grpc_completion_queue_pluck(queue, call, in_ms(kPollMs), nullptr).type ==
          GRPC_QUEUE_TIMEOUT) {
     try {
-      sdk::end_if_unwanted(kSpareMs);
+      sdk::throw_if_cancelled(kSpareMs);
     } catch (const Failure&) {
       grpc_call_cancel_with_status(call, GRPC_STATUS_DEADLINE_EXCEEDED, "", nullptr);
     }
@@ -170,7 +170,7 @@ std::string Client::exchange(const std::string& method, const std::string& reque
     check_reply(answer.reply.has_value(), method);
     return *answer.reply;
   }
-  sdk::end_if_unwanted();
+  sdk::throw_if_cancelled();
   if (answer.code == GRPC_STATUS_DEADLINE_EXCEEDED)
     throw Failure(SKEP_E_UNAVAILABLE, title_of(method) + " didn't answer in time; see its log");
   if (answer.code == GRPC_STATUS_UNAVAILABLE &&

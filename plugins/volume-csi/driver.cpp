@@ -101,7 +101,7 @@ class CsiVolumes final : public sdk::VolumeDriver {
   // ---- Controller operations, which run on managers.
 
   void validate(const sdk::CreateVolume& request) override {
-    sdk::only_file_name(request.volume, "volume");
+    sdk::require_file_name(request.volume, "volume");
     if (multi_node_ && !request.cluster)
       throw Failure(SKEP_E_INVALID, "a CSI volume is a cluster volume; create it with --scope");
     if (request.options.contains("from") && request.source.is_null())
@@ -306,7 +306,7 @@ class CsiVolumes final : public sdk::VolumeDriver {
   }
 
   NodeVolume on_node(const std::string& volume) const {
-    sdk::only_file_name(volume, "volume");
+    sdk::require_file_name(volume, "volume");
     return {node_, volumes_ / volume};
   }
 

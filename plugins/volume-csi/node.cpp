@@ -24,7 +24,7 @@ bool succeeds(std::vector<std::string> arguments) {
   os::Child child = os::must(os::spawn({std::move(arguments)}));
   while (true) {
     if (const auto status = child.wait_for(std::chrono::milliseconds(100))) return *status == 0;
-    sdk::end_if_unwanted();
+    sdk::throw_if_cancelled();
   }
 }
 

@@ -77,7 +77,7 @@ class LocalVolumes final : public sdk::VolumeDriver {
   }
 
   sdk::CreatedVolume create(const sdk::CreateVolume& request) override {
-    sdk::only_file_name(request.volume, "volume");
+    sdk::require_file_name(request.volume, "volume");
     const Shape shape = shape_of(request.options, request.capacity_bytes);
     sdk::CreatedVolume created;
     created.handle = handle({request.options, request.capacity_bytes});
@@ -107,7 +107,7 @@ class LocalVolumes final : public sdk::VolumeDriver {
   }
 
   void remove(const sdk::RemoveVolume& request) override {
-    sdk::only_file_name(request.volume, "volume");
+    sdk::require_file_name(request.volume, "volume");
     uint32_t project = 0;
     try {
       if (const std::optional<Record> present = folders_->read(request.volume)) {
@@ -203,7 +203,7 @@ class LocalVolumes final : public sdk::VolumeDriver {
   }
 
   void needed(const std::string& volume) const {
-    sdk::only_file_name(volume, "volume");
+    sdk::require_file_name(volume, "volume");
     if (!folders_->has(volume)) {
       throw Failure(SKEP_E_NOTFOUND, "there is no volume " + volume);
     }

@@ -200,7 +200,7 @@ bool MountPlan::remote() const {
 }
 
 Shape shape_of(const sdk::TextMap& options, std::optional<int64_t> capacity_bytes) {
-  sdk::only_known_options(options, {"type", "device", "o", "size"});
+  sdk::require_known_options(options, {"type", "device", "o", "size"});
   Shape shape;
   shape.capacity_bytes = limit_of(options, capacity_bytes);
   if (!options.contains("type") && !options.contains("device") && !options.contains("o")) {

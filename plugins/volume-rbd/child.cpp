@@ -25,7 +25,7 @@ constexpr int kCantRun = 127;  // as in a shell
 // Runs `body` in a process that dies with the driver. Returns its status, or nullopt after
 // `timeout`.
 std::optional<int> run_child(const std::function<int()>& body, std::chrono::seconds timeout) {
-  sdk::end_if_unwanted(kSpareMs);
+  sdk::throw_if_cancelled(kSpareMs);
   const pid_t parent = getpid();
   os::Child child = os::must(os::fork_child([&] {
     prctl(PR_SET_PDEATHSIG, SIGKILL);
@@ -110,7 +110,7 @@ void check(int error, const std::string& doing) {
 bool wait_until(const std::function<bool()>& holds, std::chrono::seconds timeout) {
   const auto end = std::chrono::steady_clock::now() + timeout;
   while (!holds()) {
-    sdk::end_if_unwanted(kSpareMs);
+    sdk::throw_if_cancelled(kSpareMs);
     if (std::chrono::steady_clock::now() >= end) return false;
     std::this_thread::sleep_for(kPollInterval);
   }

@@ -2,7 +2,7 @@
 //
 // A thread that waits for a dead disk can't be interrupted. The plugin host would kill the driver,
 // and with it the calls for all other volumes. A child can be killed on its own when its call is
-// cancelled or near its deadline; the functions then throw as sdk::end_if_unwanted() does. A child
+// cancelled or near its deadline; the functions then throw as sdk::throw_if_cancelled() does. A child
 // also dies with the driver, so it never races with a restarted driver. Any thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once

@@ -83,7 +83,7 @@ struct Wanted {
 };
 
 Wanted wanted_by(const sdk::TextMap& options, std::optional<int64_t> capacity_bytes) {
-  sdk::only_known_options(options, {"size", "from"});
+  sdk::require_known_options(options, {"size", "from"});
   Wanted wanted;
   if (options.contains("size"))
     wanted.bytes = image_size(bytes_of(options.at("size")), "options.size");
@@ -94,8 +94,8 @@ Wanted wanted_by(const sdk::TextMap& options, std::optional<int64_t> capacity_by
   const size_t at = wanted.from.find('@');
   if (at == std::string::npos)
     throw Failure(SKEP_E_INVALID, "\"options.from\" must be VOLUME@SNAPSHOT");
-  sdk::only_file_name(wanted.from.substr(0, at), "options.from");
-  sdk::only_file_name(wanted.from.substr(at + 1), "options.from");
+  sdk::require_file_name(wanted.from.substr(0, at), "options.from");
+  sdk::require_file_name(wanted.from.substr(at + 1), "options.from");
   return wanted;
 }
 
@@ -126,7 +126,7 @@ class RbdVolumes final : public sdk::VolumeDriver {
 
   sdk::CreatedVolume create(const sdk::CreateVolume& request) override {
     const std::string& name = request.volume;
-    sdk::only_file_name(name, "volume");
+    sdk::require_file_name(name, "volume");
     const Wanted wanted = wanted_by(request.options, request.capacity_bytes);
     const std::optional<Image> found = ceph_->find(name);
     const Image image = found ? *found : create_image(name, wanted);
@@ -278,7 +278,7 @@ class RbdVolumes final : public sdk::VolumeDriver {
   // Finds the volume's RBD image. Throws SKEP_E_NOTFOUND if it is missing, or if its id isn't the
   // one in `handle`, which means that it was deleted and recreated under the same name.
   Image image_of(const std::string& volume, const json& handle) const {
-    sdk::only_file_name(volume, "volume");
+    sdk::require_file_name(volume, "volume");
     const std::optional<Image> image = ceph_->find(volume);
     if (image && (handle.is_null() || image->id == id_of(volume, handle))) return *image;
     throw Failure(SKEP_E_NOTFOUND,
@@ -286,12 +286,12 @@ class RbdVolumes final : public sdk::VolumeDriver {
   }
 
   std::string id_of(const std::string& volume, const json& handle) const {
-    sdk::only_file_name(volume, "volume");
+    sdk::require_file_name(volume, "volume");
     return handle.is_null() ? image_of(volume, handle).id : sdk::Fields(handle, "handle").id("id");
   }
 
   std::string snapshot_name(const sdk::SnapshotVolume& request) const {
-    sdk::only_file_name(request.snapshot, "snapshot");
+    sdk::require_file_name(request.snapshot, "snapshot");
     image_of(request.volume, request.handle);
     return request.volume + "@" + request.snapshot;
   }
@@ -405,7 +405,7 @@ class RbdVolumes final : public sdk::VolumeDriver {
   }
 
   Disk disk_of(const std::string& volume) const {
-    sdk::only_file_name(volume, "volume");
+    sdk::require_file_name(volume, "volume");
     const fs::path folder = disks_ / volume;
     return {folder,
             fuse_ ? fuse_mapping(*ceph_, folder) : kernel_mapping(*ceph_, folder, map_options_)};

@@ -88,7 +88,7 @@ void Client::send(const std::string& volume, std::unique_ptr<Request> request) {
   Request& sent = *request;
   std::unique_lock mount_lock(mount_mutex_, std::defer_lock);
   if (sent.method() == "VolumeDriver.Mount" || sent.method() == "VolumeDriver.Unmount") {
-    while (!mount_lock.try_lock_for(kLockCheckPeriod)) sdk::end_if_unwanted();
+    while (!mount_lock.try_lock_for(kLockCheckPeriod)) sdk::throw_if_cancelled();
     std::this_thread::sleep_until(next_mount_at_);
   }
   {

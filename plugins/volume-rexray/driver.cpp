@@ -60,7 +60,7 @@ class DockerVolumes final : public sdk::VolumeDriver {
  public:
   void configure(const sdk::Fields& config, const sdk::Place& place) override {
     const std::string name = config.text("name", "rexray");
-    sdk::only_file_name(name, "config.name");
+    sdk::require_file_name(name, "config.name");
     std::vector<std::string> directories = {"/run/docker/plugins"};
     if (config.has("directories")) directories = config.texts("directories");
     const std::chrono::milliseconds timeout(std::min(

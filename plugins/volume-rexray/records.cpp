@@ -22,7 +22,7 @@ Records::Records(fs::path folder) : folder_(std::move(folder)) {
 }
 
 fs::path Records::file_of(const std::string& volume) const {
-  sdk::only_file_name(volume, "volume");
+  sdk::require_file_name(volume, "volume");
   return folder_ / (volume + ".json");
 }
 

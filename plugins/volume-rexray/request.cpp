@@ -168,7 +168,7 @@ bool Request::wait(std::chrono::milliseconds timeout) {
       return true;
     }
     if (std::chrono::steady_clock::now() >= limit) return false;
-    sdk::end_if_unwanted(kDeadlineSpareMs);
+    sdk::throw_if_cancelled(kDeadlineSpareMs);
     curl_multi_poll(multi_.get(), nullptr, 0, kCancelCheckMs, nullptr);
   }
 }

@@ -56,7 +56,7 @@ class Request {
   Request& operator=(const Request&) = delete;
 
   // Waits up to `timeout`, and returns whether the request has ended. Throws if the driver
-  // operation that is waiting was cancelled or has passed its deadline (sdk::end_if_unwanted()).
+  // operation that is waiting was cancelled or has passed its deadline (sdk::throw_if_cancelled()).
   bool wait(std::chrono::milliseconds timeout);
   // Returns the Docker plugin's answer. Requires: the request has ended. Throws
   // Failure(UNAVAILABLE) if no well-formed answer came.

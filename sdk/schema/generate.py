@@ -86,7 +86,7 @@ def catalog(interfaces):
 # ---- the base classes of drivers -------------------------------------------------------------------------
 
 # For these operations, skep/cpp/KIND.hpp offers authors a method with another signature.
-HANDWRITTEN = {"volume.list", "lb.dump", "lb.stats"}
+HANDWRITTEN = {"volume.list", "lb.stats"}
 # The named types for which sdk::Value has a reader of the same name.
 CHECKED_TYPES = {"id", "path", "ip", "ipv4", "cidr", "ifname"}
 
@@ -172,7 +172,7 @@ class DriverSide(cpp.Side):
     def hook(self, operation, handwritten):
         call = self.call(operation)
         if operation.removes:
-            call = f"absent_is_done([&] {{ {call}; }})"
+            call = f"ignore_not_found([&] {{ {call}; }})"
         text = self.signature(operation, "serve_") + (" = 0;\n" if handwritten else f" {{ return {call}; }}\n")
         if operation.entry:
             text += f"  detail::Pages<{operation.entry.name}> {operation.name}_pages_;\n"
@@ -192,7 +192,7 @@ class DriverSide(cpp.Side):
         return f"{text}    {result}{call};\n{self.write_fields(reply.fields, 'reply_', '    ')}    return out;\n"
 
     def wrapper(self, operation):
-        return (f"  json call_{operation.name}(const json& document) {{\n    check_in_service();\n"
+        return (f"  json call_{operation.name}(const json& document) {{\n    require_configured();\n"
                 f"    const Fields in(document);\n{self.wrapper_body(operation)}  }}\n")
 
     def slot(self, operation):

@@ -3,7 +3,7 @@
 // It keeps in memory what a real balancer puts into the kernel. It demonstrates all of skep/lb.h:
 // generations, full and incremental updates, partial failures (a service with more than
 // max_backends backends), endpoints and release. To make it real, write the contents of `Scope` to
-// the data plane, and read them back in in_force(), check() and stats().
+// the data plane, and read them back in dump(), check() and stats().
 //
 // It needs a lock: calls for one scope never overlap, but reads and calls for different scopes do.
 // SPDX-License-Identifier: Apache-2.0
@@ -100,7 +100,7 @@ class NullBalancer final : public BalancerDriver {
 
   int64_t cut(const std::string&, const std::string&) override { return 0; }  // there are no flows
 
-  LbState in_force(const std::string& scope) override {
+  LbState dump(const std::string& scope) override {
     const std::scoped_lock lock(lock_);
     const auto found = scopes_.find(scope);
     if (found == scopes_.end() ||

@@ -89,7 +89,7 @@ static int walk(const char* path, int take_away, int64_t* bytes, const struct dr
   if (tree == NULL) return -1;
   int outcome = 0;
   for (FTSENT* entry; outcome == 0 && (errno = 0, entry = fts_read(tree)) != NULL;) {
-    if (waited_for != NULL && skep_wanted(&waited_for->base, &why) != SKEP_OK) {
+    if (waited_for != NULL && skep_check_cancelled(&waited_for->base, &why) != SKEP_OK) {
       errno = ECANCELED;
       break;
     }
@@ -353,7 +353,8 @@ static skep_status usage(struct driver* self, const cJSON* request, cJSON* reply
   int64_t bytes = 0;
   if (statvfs(data.text, &space) != 0) return not_found(why, volume);
   if (walk(data.text, 0, &bytes, self) != 0) {
-    return errno == ECANCELED ? skep_wanted(&self->base, why) : skep_fail_errno(why, volume);
+    return errno == ECANCELED ? skep_check_cancelled(&self->base, why)
+                              : skep_fail_errno(why, volume);
   }
   cJSON_AddNumberToObject(reply, "used_bytes", (double)bytes);
   cJSON_AddNumberToObject(reply, "available_bytes",

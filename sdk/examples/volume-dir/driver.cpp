@@ -45,7 +45,7 @@ class Folders final : public VolumeDriver {
 
  private:
   fs::path folder(const std::string& volume) const {
-    only_file_name(volume, "volume");
+    require_file_name(volume, "volume");
     return root_ / volume;
   }
   fs::path root_;

@@ -43,7 +43,7 @@ class Tunnels final : public Bridges {
 
  private:
   void validate(CreateNetwork& network) override {
-    only_known_options(network.options, {"vni", "run"});
+    require_known_options(network.options, {"vni", "run"});
     if (network.options.contains("run")) run_program({"sh"}, {.input = network.options["run"]});
     network.mtu = 1450;
   }

@@ -75,7 +75,7 @@ class Balancer final : public BalancerDriver {
   int64_t apply(const LbApply& request) override;
   int64_t cut(const std::string&, const std::string&) override { return 0; }
 
-  LbState in_force(const std::string& scope) override {
+  LbState dump(const std::string& scope) override {
     const std::scoped_lock lock(lock_);
     read_.notify_all();
     const auto found = scopes_.find(key(scope));

@@ -126,7 +126,6 @@ class Volumes {
   static void check_options(const json& request);
   void take_config(const json& request, bool checked);
   static json args_of(const json& request);
-  void check_in_service() const {}
 
   // ---- volumes
   std::string folder(const std::string& name) const { return data_dir_ + "/" + name; }

@@ -84,7 +84,6 @@ void Volumes::write_what_waits() {
 }
 
 json Volumes::create(const json& request) {
-  check_in_service();
   const std::string name = name_of(request);
   if (wrong("logs-secrets")) log("create " + request.dump());
   const json args = args_of(request);
@@ -125,7 +124,6 @@ void Volumes::take(const std::string& name) {
 }
 
 json Volumes::remove(const json& request) {
-  check_in_service();
   const std::string name = name_of(request);
   const auto found = volumes_.find(name);
   if (found == volumes_.end()) {
@@ -191,7 +189,6 @@ void Volumes::unmount(const std::string& name) {
 }
 
 json Volumes::publish(const json& request) {
-  check_in_service();
   const std::string name = name_of(request);
   if (wrong("publish-makes") && !volumes_.contains(name)) make(name, json::object(), request);
   if (wrong("publish-wants-a-handle") && request.value("handle", json()).is_null()) {
@@ -219,7 +216,6 @@ json Volumes::publish(const json& request) {
 }
 
 json Volumes::unpublish(const json& request) {
-  check_in_service();
   const std::string name = name_of(request);
   const std::string holder = text_of(request, "holder");
   const auto found = volumes_.find(name);

@@ -6,5 +6,5 @@ skep_status c_header_ask(void* self, const cJSON* request, cJSON* reply, skep_fa
 
 skep_status c_header_ask(void* self, const cJSON* request, cJSON* reply, skep_failure* why) {
   (void)request, (void)reply;
-  return skep_wanted(self, why);
+  return skep_check_cancelled(self, why);
 }

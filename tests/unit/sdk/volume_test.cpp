@@ -22,7 +22,7 @@ class InMemory final : public VolumeDriver {
   std::string path = "/p";
 
   void validate(const CreateVolume& request) override {
-    only_known_options(request.options, {"known"});
+    require_known_options(request.options, {"known"});
   }
   CreatedVolume create(const CreateVolume& request) override {
     names.push_back(request.volume);
@@ -221,10 +221,10 @@ TEST_CASE("usage counts every folder with few descriptors and reports unreadable
 
 TEST_CASE("a name that could escape the driver's folder is refused") {
   for (const char* name : {"", ".", "..", ".hidden", "a/b", "../a", "a b", "-a"}) {
-    CHECK_THROWS_AS(only_file_name(name, "volume"), Failure);
+    CHECK_THROWS_AS(require_file_name(name, "volume"), Failure);
   }
-  CHECK_THROWS_AS(only_file_name(std::string("a\0b", 3), "volume"), Failure);
-  CHECK_NOTHROW(only_file_name("Data_1.old-2", "volume"));
+  CHECK_THROWS_AS(require_file_name(std::string("a\0b", 3), "volume"), Failure);
+  CHECK_NOTHROW(require_file_name("Data_1.old-2", "volume"));
 }
 
 }  // namespace skep::sdk::test

@@ -91,7 +91,7 @@ __attribute__((weak, visibility("hidden"))) _Thread_local skep_op* skep_running 
 /* Long-running operations should call this repeatedly. Returns SKEP_OK while the result is still
  * wanted, otherwise the failure to return immediately. If the driver keeps running, its process
  * is killed half a second after the deadline, which fails all its other calls too. */
-static inline skep_status skep_wanted(const skep_driver* self, skep_failure* why) {
+static inline skep_status skep_check_cancelled(const skep_driver* self, skep_failure* why) {
   if (skep_running == NULL) return SKEP_OK;
 #ifdef CLOCK_MONOTONIC /* absent in strict C11: only cancellation is seen there */
   const int64_t deadline = self->host->deadline_ms(self->host, skep_running);

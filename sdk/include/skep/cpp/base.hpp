@@ -73,12 +73,12 @@ class BaseDriver : public Driver {
   // before configure() is called.
   const std::string& run_directory() const { return run_directory_; }
   // Throws unless the driver is configured. Volume, network and balancer operations call it first.
-  void check_in_service() const {
+  void require_configured() const {
     if (!configured_) throw Failure(SKEP_E_PRECONDITION, "configure must precede any operation");
   }
   // Runs the removal `take`, and ignores SKEP_E_NOTFOUND: removing what doesn't exist succeeds.
   template <class Take>
-  static void absent_is_done(Take&& take) {
+  static void ignore_not_found(Take&& take) {
     try {
       take();
     } catch (const Failure& failure) {
@@ -141,12 +141,12 @@ class BaseDriver : public Driver {
     return {{"state", words[static_cast<int>(health.state)]}, {"reason", health.reason}};
   }
   json call_restore(const json& request) {
-    check_in_service();
+    require_configured();
     restore_object(Fields(request));
     return json::object();
   }
   json call_restore_done(const json& request) {
-    check_in_service();
+    require_configured();
     const std::vector<std::string> ids = Fields(request).with({"ids"}).ids("ids");
     restore_done(ids);
     return json::object();
@@ -156,7 +156,7 @@ class BaseDriver : public Driver {
     return json::object();
   }
   json call_reconfigure(const json& request) {
-    check_in_service();
+    require_configured();
     reconfigure(Fields(request).with({"config"}).object("config"));
     return json::object();
   }

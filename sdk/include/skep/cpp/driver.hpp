@@ -182,7 +182,7 @@ void tell_exception(Ended&& ended) noexcept {
 // follow. If the driver keeps running, its process is killed half a second after the deadline,
 // which fails all its other calls too. Does nothing on a thread that isn't running such a method.
 // [any-thread]
-inline void end_if_unwanted(int64_t spare_ms = 0) {
+inline void throw_if_cancelled(int64_t spare_ms = 0) {
   skep_op* const operation = detail::running;
   if (operation == nullptr) return;
   const skep_host* const host = detail::running_host;

@@ -271,7 +271,7 @@ json write_list(const std::vector<Entry>& entries, json (*write)(const Entry&)) 
 }  // namespace detail
 
 // Throws for the first of `options` that isn't in `known`, and names it.
-inline void only_known_options(const TextMap& options,
+inline void require_known_options(const TextMap& options,
                                std::initializer_list<std::string_view> known) {
   for (const auto& [name, value] : options) {
     bool found = false;
@@ -282,7 +282,7 @@ inline void only_known_options(const TextMap& options,
 
 // Throws unless `name` is safe as a file name under a driver's directory: only letters, digits,
 // '_', '.' and '-', starting with a letter or digit (like Docker's names).
-inline void only_file_name(const std::string& name, const char* member) {
+inline void require_file_name(const std::string& name, const char* member) {
   const auto alphanumeric = [](char c) {
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');
   };

@@ -42,14 +42,11 @@ inline Failure some_services_failed(const std::vector<LbFailedService>& services
 }
 
 // The base class of load balancer drivers. Override capabilities, endpoint_attach, endpoint_detach,
-// apply, cut, check, release, in_force and stats. Your apply() should ask LbApply::step() how to
+// apply, cut, check, release, dump and stats. Your apply() should ask LbApply::step() how to
 // apply the update, and return the generation (version number) of the state now in effect. If only
 // some services fail, it should throw some_services_failed().
 class BalancerDriver : public BalancerOperations {
  public:
-  // Implements `dump`: returns the balancer's actual state for `scope` (a network, or ingress), as
-  // read from the data plane. Throw SKEP_E_NOTFOUND if nothing was ever applied to that scope.
-  virtual LbState in_force(const std::string& scope) = 0;
   virtual std::vector<LbServiceStats> stats(const std::string& scope) = 0;
   // Optional: statistics of the driver's tables, which are added to the reply to `stats`.
   virtual std::vector<LbTableStats> table_stats(const std::string& /*scope*/) { return {}; }
@@ -59,7 +56,6 @@ class BalancerDriver : public BalancerOperations {
 
  private:
   void restore_object(const Fields& object) override { restore(object.id("id")); }
-  LbState serve_dump(const std::string& scope) final { return in_force(scope); }
   LbStats serve_stats(const std::string& scope) final { return {stats(scope), table_stats(scope)}; }
   void serve_release(const std::string& scope) final {
     apply_pages_.forget(scope);

@@ -83,7 +83,7 @@ int wait_for_program(pid_t child, Check check) {
 
 // Runs `command`, whose first word is a path or a name in PATH, and returns its standard output. If
 // the program fails or can't start, throws Failure with SKEP_E_INTERNAL and its first error line;
-// if it keeps printing beyond 16 MiB, with SKEP_E_EXHAUSTED. Also throws, as end_if_unwanted()
+// if it keeps printing beyond 16 MiB, with SKEP_E_EXHAUSTED. Also throws, as throw_if_cancelled()
 // does, if the current driver call is cancelled or runs out of time. Error messages quote the
 // command, so pass secrets on standard input. [any-thread] [may-block]
 inline std::string run_program(std::vector<std::string> command,
@@ -127,7 +127,7 @@ inline std::string run_program(std::vector<std::string> command,
     if (output.size() + errors.size() > output_bytes_max)
       throw Failure(SKEP_E_EXHAUSTED, line + ": it printed more than 16 MiB");
     try {
-      end_if_unwanted(spare_ms);
+      throw_if_cancelled(spare_ms);
     } catch (const Failure& failure) {
       throw Failure(failure.code(), line + ": " + failure.what());
     }

@@ -56,7 +56,7 @@ class SimpleNetworkDriver : public NetworkDriver {
  protected:
   // Checks a request before anything changes, and may fill in its MTU or subnet. Throw
   // SKEP_E_INVALID to refuse it. The default accepts no options.
-  virtual void validate(CreateNetwork& network) { only_known_options(network.options, {}); }
+  virtual void validate(CreateNetwork& network) { require_known_options(network.options, {}); }
   // Creates the network on this node, and returns the name of its device. It is called again after
   // a restart, or when drift() reports a problem. It must then add what is missing, and leave the
   // rest alone.

@@ -41,7 +41,7 @@ struct RestoreVolume {
 
 // The space used by the files under `path`, and the space available on their file system. Hard
 // links count once, and files that vanish during the scan don't count. Throws std::system_error for
-// unreadable entries instead of underreporting. Also throws like end_if_unwanted() if the calling
+// unreadable entries instead of underreporting. Also throws like throw_if_cancelled() if the calling
 // method's result is no longer wanted.
 inline VolumeUsage folder_usage(const std::string& path) {
   VolumeUsage usage;
@@ -49,7 +49,7 @@ inline VolumeUsage folder_usage(const std::string& path) {
   const auto vanished = [](int number) { return number == ENOENT || number == ENOTDIR; };
   std::vector<std::string> folders;  // still to visit; only one is open at a time
   const auto count = [&](const std::string& file) {
-    end_if_unwanted();
+    throw_if_cancelled();
     struct stat entry = {};
     if (lstat(file.c_str(), &entry) != 0) {
       if (vanished(errno)) return;
@@ -88,7 +88,7 @@ class VolumeDriver : public VolumeOperations {
   // create(), so reject invalid options only here. The default rejects any request with an option
   // or a size limit.
   virtual void validate(const CreateVolume& request) {
-    only_known_options(request.options, {});
+    require_known_options(request.options, {});
     if (request.capacity_bytes) {
       throw Failure(SKEP_E_INVALID, "\"capacity_bytes\": this driver can't limit a volume's size");
     }
