@@ -20,12 +20,14 @@ class InMemory final : public VolumeDriver {
  public:
   std::vector<std::string> names;
   std::string path = "/p";
+  json source;
 
   void validate(const CreateVolume& request) override {
     require_known_options(request.options, {"known"});
   }
   CreatedVolume create(const CreateVolume& request) override {
     names.push_back(request.volume);
+    source = request.source;
     return {{{"version", 1}}, 42};
   }
   void remove(const RemoveVolume& request) override {
@@ -112,6 +114,13 @@ TEST_CASE("create refuses unknown options") {
   const auto option = host.make("v", {{"options", {{"odd", "1"}}}});
   CHECK(option.status == SKEP_E_INVALID);
   CHECK(option.error == "there is no option \"odd\"");
+}
+
+TEST_CASE("a snapshot's source comes back with the nulls that the driver has put in it") {
+  Volumes host;
+  const json source = json::parse(R"({"parent": null})");
+  REQUIRE(host.make("v", {{"source", source}}).status == SKEP_OK);
+  CHECK(host.driver().source == source);
 }
 
 TEST_CASE("paging lists each remaining volume exactly once while others come and go") {

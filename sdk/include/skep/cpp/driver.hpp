@@ -18,12 +18,15 @@
 //     void wait(Call call);
 //
 // A table then looks like this:
-//     static const skep_runtime_1 table = {sizeof table, 0, op<&Me::fingerprint>, ...};
+//     static const skep_runtime_1 table = {.struct_size = sizeof table, .create = op<&Me::create>};
 //
 // A request that is too long, too deep, not UTF-8 or not an object never reaches a method. Null
-// fields count as absent and are removed first, at every depth, except inside "handle", "context"
-// and "config", whose content belongs to the driver. The strings in the request's "secrets" field
-// are overwritten when the operation's Call is destroyed. Requires nlohmann_json 3.11, C++20.
+// fields count as absent and are removed first, at every depth, except inside "handle", "context",
+// "source" and "config", whose content belongs to the driver. The strings in the request's
+// "secrets" field are overwritten when the operation's Call is destroyed.
+//
+// Requires nlohmann_json 3.11 and C++20. In all headers of this folder, the namespace `detail` is
+// internal and may change in any release.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -388,11 +391,13 @@ inline void take_out_nulls(json& value) {
 }
 
 // Removes a request's null fields, so that null means the same as absent. Nulls inside "handle",
-// "context" and "config" are kept, because the driver defines the content of those fields.
+// "context", "source" and "config" are kept, because the driver defines their content.
 inline void take_out_absent(json& request) {
   for (auto member = request.begin(); member != request.end();) {
     const std::string& name = member.key();
-    if (name != "handle" && name != "context" && name != "config") take_out_nulls(*member);
+    if (name != "handle" && name != "context" && name != "source" && name != "config") {
+      take_out_nulls(*member);
+    }
     member = member->is_null() ? request.erase(member) : std::next(member);
   }
 }
