@@ -5,12 +5,12 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <functional>
 #include <map>
 #include <ostream>
 
 #include "sdk/conformance/kit.hpp"
+#include "sdk/os/text.hpp"
 
 namespace skep::conformance {
 namespace {
@@ -25,11 +25,12 @@ struct Asked {
 Result<Asked> parse(const std::vector<std::string>& words) {
   Asked asked;
   KitOptions& options = asked.options;
+  std::string timeout;
   const std::map<std::string, std::string*, std::less<>> with_value{
       {"--kind", &options.kind},       {"--filter", &options.filter},
       {"--junit", &options.junit},     {"--config", &options.config},
       {"--profile", &options.profile}, {"--host", &options.host_program},
-      {"--scratch", &options.scratch}};
+      {"--scratch", &options.scratch}, {"--timeout-ms", &timeout}};
   for (size_t i = 0; i < words.size(); ++i) {
     const std::string& word = words[i];
     const size_t equals = word.starts_with("--") ? word.find('=') : std::string::npos;
@@ -39,12 +40,6 @@ Result<Asked> parse(const std::vector<std::string>& words) {
         return fail(ErrorKind::invalid, fmt::format("{} needs a value", word));
       }
       *option->second = equals == std::string::npos ? words[++i] : word.substr(equals + 1);
-    } else if (word.starts_with("--timeout-ms=")) {
-      const std::string_view number = std::string_view(word).substr(equals + 1);
-      const auto [end, error] = std::from_chars(number.begin(), number.end(), options.timeout_ms);
-      if (error != std::errc() || end != number.end() || options.timeout_ms <= 0) {
-        return fail(ErrorKind::invalid, fmt::format("{} is not a number of milliseconds", word));
-      }
     } else if (word == "--in-process") {
       options.mode = Mode::in_process;
     } else if (word == "--list") {
@@ -55,6 +50,12 @@ Result<Asked> parse(const std::vector<std::string>& words) {
       return fail(ErrorKind::invalid, fmt::format("there is no option {}", word));
     } else {
       asked.files.push_back(word);
+    }
+  }
+  if (!timeout.empty()) {
+    options.timeout_ms = os::parse_number<int32_t>(timeout).value_or(0);
+    if (options.timeout_ms <= 0) {
+      return fail(ErrorKind::invalid, fmt::format("{} is not a number of milliseconds", timeout));
     }
   }
   if (asked.files.empty() && !asked.help) {
@@ -92,7 +93,7 @@ constexpr const char* kUsage =
     "  --junit FILE     write a JUnit report\n"
     "  --host PROGRAM   the skep-plugin-host to use\n"
     "  --scratch DIR    folder for scratch files\n"
-    "  --timeout-ms=N   wait for no answer longer than this, whatever its deadline\n\n"
+    "  --timeout-ms N   wait at most this long for a reply, whatever its deadline\n\n"
     "Exit code: 0 all passed or skipped, 1 a case failed, 2 the cases can't run.\n";
 
 }  // namespace
