@@ -24,7 +24,7 @@ INCLUDE = os.path.join(os.path.dirname(HERE), "include")
 # The SHA-256 of the block of each released minor: "lock_1_0.c": "..". 1.0 is a draft.
 RELEASED = {}
 # Macros whose values aren't compiled into any driver.
-NOT_BINARY = {"SKEP_ABI_MINOR", "SKEP_ABI_TARGET_MINOR", "SKEP_EXPORT", "SKEP_STR"}
+NOT_BINARY = {"SKEP_ABI_MINOR", "SKEP_ABI_TARGET_MINOR", "SKEP_EXPORT", "SKEP_TEXT_"}
 
 
 class Refused(Exception):

@@ -23,8 +23,8 @@
 namespace skep::host {
 
 // Limits on a driver's output, in bytes. Instance enforces them, in the daemon and in a helper.
-inline constexpr size_t kReplyMax = size_t{64} << 20;  // an image list of a large node is ~10 MiB
-inline constexpr size_t kItemMax = size_t{1} << 20;
+inline constexpr size_t kReplyMax = SKEP_REPLY_MAX;  // an image list of a large node is ~10 MiB
+inline constexpr size_t kItemMax = SKEP_ITEM_MAX;
 inline constexpr size_t kLogLineMax = size_t{8} << 10;
 
 // The ways in which the plugin host sees a driver break its contract.

@@ -10,26 +10,28 @@
  * from any thread, during the call or later. Before that, streams call host->emit for each item.
  * Each operation's documents are described next to it in volume.h, network.h, ..., in the notation
  * below. Unknown fields must be ignored, absent fields have their default, and a null field counts
- * as absent. So adding a field never breaks compatibility.
+ * as absent. A later host sends a new field that must not be ignored, or a new value of a choice,
+ * only to a driver that announces it with a capability.
  *
  * Evolution: every struct that can grow begins with its own size, and fields are only ever
- * appended. A caller tests the size and the pointer (SKEP_HAS) before using a field. Only
- * fixed-width integers, pointers and these structs cross the boundary. No exception may cross
- * it. Neither side frees the other's memory: unless stated otherwise, strings are borrowed for
- * the duration of the call they are passed to.
+ * appended. A caller tests the size and the pointer (SKEP_HAS) before using a field that is
+ * optional or newer than 1.0. Fields named "reserved" must be 0. Only integers, pointers and these
+ * structs cross the boundary. No exception may cross it. Neither side frees the other's memory:
+ * unless stated otherwise, strings are borrowed until the function that gets them returns. So a
+ * driver that completes an operation later must copy its request.
  *
  * Idempotency: an operation is identified by the id that the host chose. The same id with the
  * same arguments succeeds with the same reply, however often it is repeated and whatever crashed
  * in between. The same id with different arguments fails with SKEP_E_EXISTS (when creating) or
- * SKEP_E_PRECONDITION (when changing). Removing something that doesn't exist succeeds. Unless
- * stated otherwise, an operation's deadline is 30 s.
+ * SKEP_E_PRECONDITION (when changing). Unless stated otherwise, removing something that doesn't
+ * exist succeeds, and an operation's deadline is 30 s.
  *
- * Secrets are passed in a dedicated request field, "secrets". Neither side logs it, and both
- * discard it after the call.
+ * Secrets are passed in dedicated request fields, "secrets" and "auth". Neither side logs them, and
+ * the driver discards them after the call.
  *
  * Tags: [any-thread] may be called from any thread. [host-worker] is called on a host thread
- * that may block; calls that change the same object never overlap. [init] is called once, with
- * no concurrent calls.
+ * that may block; calls that change the same object never overlap. [init] is called once for each
+ * instance, while no other call of that instance runs.
  *
  * Concurrency: calls for different objects may always overlap. Calls that change the same object
  * (create, start, stop, remove; endpoint_create, join, leave, ...) run one at a time, in the
@@ -38,7 +40,8 @@
  * with a long grace period is in progress. The ordering applies only while the driver's function
  * runs: a call that returned SKEP_PENDING no longer delays the next one for its object.
  *
- * Version 1.0-draft: may still change until 1.0.
+ * A driver that is built with these headers loads in every skep 1.x (docs/drivers/abi.md). Names
+ * that end in an underscore are internal.
  * SPDX-License-Identifier: Apache-2.0 */
 #ifndef SKEP_ABI_H
 #define SKEP_ABI_H
@@ -67,7 +70,8 @@ typedef struct skep_str {
   size_t len;
 } skep_str;
 
-/* An operation's result. The code determines what the host does next; see each line. */
+/* An operation's result. The code determines what the host does next; see each line. The host
+ * treats a code that it doesn't know as SKEP_E_INTERNAL. */
 typedef int32_t skep_status;
 #define SKEP_OK 0
 #define SKEP_PENDING 1          /* returned by a call only: complete() comes later */
@@ -77,17 +81,19 @@ typedef int32_t skep_status;
 #define SKEP_E_BUSY (-4)        /* in use: the host retries later */
 #define SKEP_E_UNAVAILABLE (-5) /* a dependency is down: the host retries with back-off */
 #define SKEP_E_PRECONDITION (-6) /* wrong state; the message names what is missing */
-#define SKEP_E_EXHAUSTED (-7)   /* a pool is used up: the host looks for another node */
+#define SKEP_E_EXHAUSTED (-7)   /* a disk, a pool of addresses or the like is used up */
 #define SKEP_E_DENIED (-8)      /* credentials or rights are wrong: the host gives up */
 #define SKEP_E_UNIMPLEMENTED (-9) /* the driver doesn't support it */
 #define SKEP_E_CANCELLED (-10)  /* ended at the host's request */
-#define SKEP_E_DEADLINE (-11)   /* timed out: object state unknown, the host re-reads it */
+#define SKEP_E_DEADLINE (-11)   /* timed out: the object's state is unknown */
 #define SKEP_E_INTERNAL (-12)   /* anything else */
 #define SKEP_E_PLUGIN_LOST (-13) /* set only by the host: the driver's process exited */
 
-/* Limits that both sides check. */
+/* Limits. The host fails a longer reply, drops a longer item and truncates a longer error. */
 #define SKEP_ID_MAX 128u             /* bytes of an object id */
 #define SKEP_REQUEST_MAX (1u << 20)  /* bytes of a request document */
+#define SKEP_REPLY_MAX (64u << 20)   /* bytes of a reply document */
+#define SKEP_ITEM_MAX (1u << 20)     /* bytes of an item of a stream */
 #define SKEP_ERROR_MAX (8u << 10)    /* bytes of an error text */
 
 /* One operation in flight. Owned by the host; valid until complete() was called for it. */
@@ -130,9 +136,9 @@ typedef struct skep_host {
   int64_t (*deadline_ms)(const struct skep_host* host, skep_op* op);
 } skep_host;
 
-/* The signature of every operation. Returns SKEP_PENDING, or SKEP_OK if complete() was already
- * called. Returning an error without having called complete() completes the operation with that
- * error. [host-worker] */
+/* The signature of every operation. Returns SKEP_PENDING if complete() comes later. If complete()
+ * was already called, the result is ignored. Otherwise an error completes the operation with that
+ * code and no message, and SKEP_OK is a mistake. [host-worker] */
 typedef skep_status (*skep_call)(void* self, skep_op* op, skep_str request);
 
 /* The notation of operations. The JSON Schemas and the C++ API are generated from these comments.
@@ -296,7 +302,7 @@ typedef struct skep_plugin {
   /* Returns a new instance, or NULL if out of memory. Does no I/O: that begins with configure.
    * [init] */
   const skep_instance* (*create)(const skep_host* host);
-  uint32_t flags; /* SKEP_PLUGIN_* */
+  uint32_t flags; /* SKEP_PLUGIN_*; a host ignores those that it doesn't know */
   uint32_t reserved;
   const char* options_schema; /* JSON Schema of the "options" in create, or NULL for any */
 } skep_plugin;
@@ -312,7 +318,7 @@ SKEP_EXPORT const skep_plugin* skep_plugin_query(void);
 /* A copy of the identity in an ELF note (name "skep", type SKEP_NOTE_TYPE) in section
  * .note.skep: "abi=1.0;host=0;id=...;ver=...;ifs=...", where host is the lowest minor needed. A
  * host reads it from the file and refuses an incompatible driver. The descriptor and the note
- * must agree. */
+ * must agree. A host reads a text of any length, and ignores keys that it doesn't know. */
 #define SKEP_NOTE_TYPE 0x534b4550u
 #define SKEP_NOTE_DESC_SIZE 256
 struct skep_note {
@@ -322,13 +328,13 @@ struct skep_note {
   char name[8];
   char desc[SKEP_NOTE_DESC_SIZE];
 };
-#define SKEP_STR_(x) #x
-#define SKEP_STR(x) SKEP_STR_(x)
-#define SKEP_DECLARE_NOTE(ID, VERSION, INTERFACES)                                             \
+#define SKEP_QUOTE_(x) #x
+#define SKEP_TEXT_(x) SKEP_QUOTE_(x)
+#define SKEP_DECLARE_NOTE(ID, VERSION, INTERFACES)                                            \
   __attribute__((used, aligned(4), section(".note.skep"))) static const struct skep_note      \
-      skep_note_ = {5, SKEP_NOTE_DESC_SIZE, SKEP_NOTE_TYPE, "skep",                            \
-                    "abi=" SKEP_STR(SKEP_ABI_MAJOR) "." SKEP_STR(SKEP_ABI_MINOR) ";host="      \
-                    SKEP_STR(SKEP_ABI_TARGET_MINOR) ";id=" ID ";ver=" VERSION ";ifs=" INTERFACES}
+      skep_note_ = {5, SKEP_NOTE_DESC_SIZE, SKEP_NOTE_TYPE, "skep",                           \
+                    "abi=" SKEP_TEXT_(SKEP_ABI_MAJOR) "." SKEP_TEXT_(SKEP_ABI_MINOR) ";host=" \
+                    SKEP_TEXT_(SKEP_ABI_TARGET_MINOR) ";id=" ID ";ver=" VERSION ";ifs=" INTERFACES}
 
 #ifdef __cplusplus
 }

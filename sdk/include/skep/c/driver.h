@@ -250,9 +250,9 @@ static inline void skep_log(const skep_driver* self, skep_op* op, int32_t level,
   self->host->log(self->host, op, level, skep_view(text));
 }
 
-/* `serves`: the operation requires the driver to be in service. */
+/* Runs one operation, for SKEP_CALL. With `needs_configure`, it fails before configure. */
 static inline skep_status skep_run(skep_driver* self, skep_op* op, skep_str text,
-                                   skep_operation* body, int serves) {
+                                   skep_operation* body, int needs_configure) {
   skep_failure why = {""};
   skep_status status;
   cJSON* reply = cJSON_CreateObject();
@@ -260,7 +260,7 @@ static inline skep_status skep_run(skep_driver* self, skep_op* op, skep_str text
   if (request == NULL) {
     status = skep_fail(&why, SKEP_E_INVALID,
                        "the request is not a JSON object in UTF-8 of at most 1 MiB without NUL");
-  } else if (serves && !self->configured) {
+  } else if (needs_configure && !self->configured) {
     status = skep_fail(&why, SKEP_E_PRECONDITION, "configure must precede any operation");
   } else {
     skep_op* const outer = skep_running;
@@ -282,14 +282,15 @@ static inline skep_status skep_run(skep_driver* self, skep_op* op, skep_str text
   return SKEP_PENDING; /* complete() reported the result */
 }
 
-/* Defines call_NAME, the table entry for the function NAME. */
-#define SKEP_CALL(NAME, SERVES)                                                  \
+/* Defines call_NAME, the table entry for the function NAME. If NEEDS_CONFIGURE is 1, the operation
+ * fails with SKEP_E_PRECONDITION before configure. */
+#define SKEP_CALL(NAME, NEEDS_CONFIGURE)                                         \
   static skep_status body_##NAME(void* self, const cJSON* request, cJSON* reply, \
                                  skep_failure* why) {                            \
     return NAME(self, request, reply, why);                                      \
   }                                                                              \
   static skep_status call_##NAME(void* self, skep_op* op, skep_str request) {    \
-    return skep_run(self, op, request, body_##NAME, SERVES);                     \
+    return skep_run(self, op, request, body_##NAME, NEEDS_CONFIGURE);            \
   }
 
 /* Default shutdown, for a driver that needs no extra work in it. */

@@ -190,8 +190,8 @@ consteval skep_note note_of(std::string_view id, std::string_view version,
                             std::string_view interfaces) {
   skep_note note = {5, SKEP_NOTE_DESC_SIZE, SKEP_NOTE_TYPE, "skep", {}};
   size_t at = append(note.desc, 0,
-                     "abi=" SKEP_STR(SKEP_ABI_MAJOR) "." SKEP_STR(SKEP_ABI_MINOR) ";host=" SKEP_STR(
-                         SKEP_ABI_TARGET_MINOR) ";id=");
+                     "abi=" SKEP_TEXT_(SKEP_ABI_MAJOR) "." SKEP_TEXT_(SKEP_ABI_MINOR)
+                     ";host=" SKEP_TEXT_(SKEP_ABI_TARGET_MINOR) ";id=");
   at = append(note.desc, at, id);
   at = append(note.desc, at, ";ver=");
   at = append(note.desc, at, version);
