@@ -16,7 +16,7 @@ configure_package_config_file(${skep_sdk_source}/cmake/skep-sdkConfig.cmake.in
   ${CMAKE_BINARY_DIR}/skep-sdkConfig.cmake INSTALL_DESTINATION ${skep_sdk_cmake}
   PATH_VARS CMAKE_INSTALL_BINDIR SKEP_SDK_SHARE)
 write_basic_package_version_file(${CMAKE_BINARY_DIR}/skep-sdkConfigVersion.cmake
-  COMPATIBILITY SameMinorVersion)
+  COMPATIBILITY SameMajorVersion)
 install(FILES ${CMAKE_BINARY_DIR}/skep-sdkConfig.cmake
   ${CMAKE_BINARY_DIR}/skep-sdkConfigVersion.cmake ${skep_sdk_source}/cmake/skep_add_plugin.cmake
   ${skep_sdk_source}/cmake/plugin.map ${skep_sdk_source}/cmake/toolbox.cmake DESTINATION ${skep_sdk_cmake} COMPONENT sdk)
@@ -29,9 +29,7 @@ install(DIRECTORY ${skep_sdk_source}/examples
   DESTINATION ${SKEP_SDK_SHARE} COMPONENT sdk PATTERN examples/CMakeLists.txt EXCLUDE)
 install(DIRECTORY ${skep_sdk_source}/os ${skep_sdk_source}/net DESTINATION ${SKEP_SDK_SHARE}/toolbox/sdk
   COMPONENT sdk PATTERN CMakeLists.txt EXCLUDE PATTERN fail.hpp EXCLUDE)
-if(EXISTS ${CMAKE_SOURCE_DIR}/docs/drivers)
-  install(DIRECTORY ${CMAKE_SOURCE_DIR}/docs/drivers DESTINATION ${SKEP_SDK_SHARE}/docs COMPONENT sdk)
-endif()
+install(DIRECTORY ${CMAKE_SOURCE_DIR}/docs/drivers DESTINATION ${SKEP_SDK_SHARE}/docs COMPONENT sdk)
 install(FILES ${CMAKE_SOURCE_DIR}/LICENSE DESTINATION ${SKEP_SDK_SHARE} COMPONENT sdk)
 
 # Includes the daemon and its drivers, because authors try their driver in a playground.

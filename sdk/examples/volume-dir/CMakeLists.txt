@@ -6,7 +6,7 @@ if(NOT CMAKE_BUILD_TYPE)
   set(CMAKE_BUILD_TYPE RelWithDebInfo) # optimised, with debug info
 endif()
 if(NOT COMMAND skep_add_plugin)
-  find_package(skep-sdk REQUIRED)
+  find_package(skep-sdk 1.0 REQUIRED)
 endif()
 
 skep_add_plugin(volume-dir driver.cpp)
