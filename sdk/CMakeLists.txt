@@ -1,8 +1,13 @@
-# The driver contract. Nothing here depends on core or daemon, so it can be installed alone (cmake/install.cmake).
+# The driver contract, and the code on both its sides. The folders are of three sorts (docs/drivers/abi.md):
 #
-# include/ is the contract itself, with convenience layers in skep/cpp/ and skep/c/. schema/ generates code from it,
-# abi/ rejects incompatible header changes, and conformance/ tests drivers against it. examples/ are the templates of
-# `skep plugin new`. cmake/ builds a driver the same way in this tree and against an installed SDK (`./dev sdk PREFIX`).
+# - Installed, and promised for all of 1.x. include/ is the contract itself, with convenience layers in skep/cpp/ and
+#   skep/c/. cmake/ builds a driver the same way in this tree and against an installed SDK (`./dev sdk PREFIX`).
+#   examples/ are the templates of `skep plugin new`.
+# - Installed as sources, but not promised: os/ and net/, the toolbox of the shipped drivers.
+# - Internal. abi/ rejects incompatible changes, schema/ generates code from the contract, host/ loads drivers,
+#   conformance/ tests them, and archive/ copies trees of files.
+#
+# Only the internal folders and os/fail.hpp use core/, for its Result. No driver may include them; `./dev tidy` checks that.
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
 set(SKEP_GENERATED ${CMAKE_BINARY_DIR}/contract CACHE INTERNAL "the files that are generated from the driver contract")
 set(SKEP_GENERATOR_PYTHON ${Python3_EXECUTABLE} CACHE INTERNAL "")
@@ -28,14 +33,12 @@ target_include_directories(skep_sdk INTERFACE
 include(cmake/skep_add_plugin.cmake)
 
 add_subdirectory(abi)
-if(TARGET skep_model OR EXISTS ${CMAKE_SOURCE_DIR}/core/base/result.hpp)
-  add_subdirectory(archive)
-  add_subdirectory(os)
-  add_subdirectory(host)
-  add_subdirectory(net)
-  add_subdirectory(schema)
-  add_subdirectory(conformance)
-endif()
+add_subdirectory(archive)
+add_subdirectory(os)
+add_subdirectory(host)
+add_subdirectory(net)
+add_subdirectory(schema)
+add_subdirectory(conformance)
 if(SKEP_TESTS)
   add_subdirectory(examples)
 endif()
