@@ -117,7 +117,9 @@ Expiry Leases::expire(Instant now) {
 
 std::optional<Instant> Leases::next_check() const {
   if (by_expiry_.empty()) return std::nullopt;
-  return std::min(next_expiry() + lag_, last_call_ + timing_.beat / kChecksPerBeat);
+  // At a multiple of the period, the check shares its wake-up with raft's heartbeat.
+  const std::chrono::nanoseconds period = timing_.beat / kChecksPerBeat;
+  return std::min(next_expiry() + lag_, last_call_ - last_call_ % period + period);
 }
 
 }  // namespace skep::dispatcher

@@ -28,6 +28,7 @@
 #include "daemon/agent/tasks/shutdown.hpp"
 #include "daemon/agent/tasks/task_set.hpp"
 #include "daemon/base/async/sleep.hpp"
+#include "daemon/base/clock.hpp"
 #include "daemon/base/folders.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/storage/file_system.hpp"
@@ -460,7 +461,7 @@ class NodeAgent final : public Agent {
       const bool lacks_room = !room && room.error().kind == ErrorKind::exhausted;
       if (std::exchange(out_of_space_, lacks_room) != lacks_room)
         node_.options.description_changed();
-      co_await async::sleep_for(node_.options.disk_period);
+      co_await async::sleep_for(base::until_next(node_.options.disk_period));
     }
   }
 
@@ -473,7 +474,7 @@ class NodeAgent final : public Agent {
       if (disk.hangs_for(kDiskHangsAfter)) state = DiskState::hangs;
       if (disk.hangs_for(dispatcher::kDiskDeadAfter)) state = DiskState::dead;
       if (std::exchange(disk_state_, state) != state) node_.options.description_changed();
-      co_await async::sleep_for(node_.options.disk_period);
+      co_await async::sleep_for(base::until_next(node_.options.disk_period));
     }
   }
 

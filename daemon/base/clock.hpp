@@ -21,4 +21,11 @@ inline MonoTime mono_time() {
   return MonoTime(mono_now());
 }
 
+// The time until the monotonic clock next reaches a multiple of `period`, which must be positive.
+// Periodic jobs that sleep for this time share one wake-up of the process, and a wake-up costs more
+// than most of these jobs. [any-thread]
+inline std::chrono::nanoseconds until_next(std::chrono::nanoseconds period) {
+  return period - mono_now() % period;
+}
+
 }  // namespace skep::base

@@ -109,7 +109,7 @@ asio::awaitable<Status> NodeSession::wait_until_connected(std::chrono::seconds l
 asio::awaitable<void> NodeSession::follow_addresses() {
   while (!stopped_) {
     if (state_.member() && !state_.entering() && !state_.leaving()) restart_if_moved();
-    co_await async::sleep_for(kAddressPeriod);
+    co_await async::sleep_for(base::until_next(kAddressPeriod));
   }
 }
 

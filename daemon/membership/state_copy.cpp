@@ -57,7 +57,8 @@ asio::awaitable<void> StateCopy::run() {
   while (!stopped_) {
     const Status updated = co_await update();
     if (!updated) base::log_warning("node", "updating raft.copy: " + updated.error().message);
-    const std::chrono::seconds pause = updated ? kCopyPoll : std::chrono::minutes(1);
+    const std::chrono::nanoseconds pause =
+        updated ? base::until_next(kCopyPoll) : std::chrono::minutes(1);
     if (!stopped_) co_await woken_.changed_within(pause);
   }
 }

@@ -302,7 +302,7 @@ asio::awaitable<void> TaskHost::discover_volume_plugins() {
 asio::awaitable<void> TaskHost::discover_periodically() {
   while (!stopping_) {
     co_await discover_volume_plugins();
-    co_await async::sleep_for(kDiscoveryPeriod);
+    co_await async::sleep_for(base::until_next(kDiscoveryPeriod));
   }
 }
 

@@ -10,6 +10,7 @@
 #include "core/base/time_text.hpp"
 #include "core/rules/image_reference.hpp"
 #include "daemon/base/async/sleep.hpp"
+#include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 #include "sdk/os/fail.hpp"
 #include "sdk/os/files.hpp"
@@ -258,7 +259,7 @@ asio::awaitable<void> ImageCollector::run() {
                                        : "the disk has room again");
       options_.description_changed();
     }
-    co_await async::sleep_for(options_.disk_period);
+    co_await async::sleep_for(base::until_next(options_.disk_period));
   }
 }
 

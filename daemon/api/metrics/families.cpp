@@ -221,7 +221,7 @@ void add_daemon_metrics(Exposition& out, const NodeReadings& node) {
            {"skep_network_repairs_total", node.metrics.drift.repaired,
             "Differences in the kernel's networks that skep has repaired."}});
   out.add_histogram("skep_event_loop_lag_seconds", node.loop_lag,
-                    "How late skepd ran a timer, sampled four times a second.");
+                    "How late skepd ran a timer, sampled twice a second.");
   if (const auto& life = node.metrics.certificate) {
     out.add({}, {{"skep_certificate_start_timestamp_seconds", life->not_before.unix_ns / 1e9,
                   "When the node's certificate became valid."},

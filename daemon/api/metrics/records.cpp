@@ -13,7 +13,7 @@
 namespace skep::api {
 namespace {
 
-constexpr std::chrono::milliseconds kLagPeriod{250};  // a shorter stall may go unnoticed
+constexpr std::chrono::milliseconds kLagPeriod{500};  // a shorter stall may go unnoticed
 
 asio::awaitable<Status> record_usage_once(Context& context) {
   const ContainerRows containers = context.containers.list();
@@ -46,8 +46,9 @@ asio::awaitable<void> record_usage(Context& context) {
 
 asio::awaitable<void> record_loop_lag(Context& context) {
   while (true) {
-    const base::MonoTime due = base::mono_time() + kLagPeriod;
-    co_await async::sleep_for(kLagPeriod);
+    const std::chrono::nanoseconds pause = base::until_next(kLagPeriod);
+    const base::MonoTime due = base::mono_time() + pause;
+    co_await async::sleep_for(pause);
     context.records.loop_lag.add(base::mono_time() - due);
   }
 }

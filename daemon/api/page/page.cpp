@@ -12,6 +12,7 @@
 #include "daemon/api/server/server.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/async/spawn.hpp"
+#include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/storage/file_system.hpp"
 #include "daemon/transport/address.hpp"
@@ -336,7 +337,7 @@ asio::awaitable<void> Page::keep_confirming() {
     // Catch up with the leader, to learn which users were removed. An error is ignored here: if it
     // persists, check_login() reports it.
     if (logins_.names_users(options_.now())) std::ignore = co_await confirm_users();
-    co_await async::sleep_for(kUsersConfirmPeriod);
+    co_await async::sleep_for(base::until_next(kUsersConfirmPeriod));
   }
 }
 

@@ -13,6 +13,7 @@
 #include "daemon/api/server/routing.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/async/spawn.hpp"
+#include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::api {
@@ -194,7 +195,7 @@ asio::awaitable<void> TlsListener::keep_up() {
       const Status caught_up = co_await async::catching(catch_up());
       if (!caught_up) log_.write("can't confirm the users: " + caught_up.error().message);
     }
-    co_await async::sleep_for(kCatchUpPeriod);
+    co_await async::sleep_for(base::until_next(kCatchUpPeriod));
   }
 }
 

@@ -138,7 +138,7 @@ void ApiSocket::finish_launch(Result<os::Child> launcher) {
 
 boost::asio::awaitable<void> ApiSocket::replace_lost_keepers() {
   while (link_) {
-    co_await async::sleep_for(kKeeperCheckPeriod);
+    co_await async::sleep_for(base::until_next(kKeeperCheckPeriod));
     if (!closes_within(link_, 0)) continue;
     base::log_warning("api", "skep-socket has ended; starting it again");
     Result<os::Child> launcher = launch_keeper();

@@ -114,7 +114,7 @@ asio::awaitable<void> Members::Loop::run() {
 // No event reports that a joining member has begun to listen, or has caught up. So poll quickly at
 // first, and more slowly the longer it takes.
 std::chrono::nanoseconds Members::Loop::poll_period() const {
-  std::chrono::nanoseconds period = kPollPeriod;
+  std::chrono::nanoseconds period = base::until_next(kPollPeriod);
   for (const auto& [member, began] : since_)
     period = std::min(period, kJoinPollMin + (base::mono_now() - began) / 20);
   return period;

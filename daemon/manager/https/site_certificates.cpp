@@ -4,6 +4,7 @@
 
 #include "core/https/certificates.hpp"
 #include "daemon/base/async/sleep.hpp"
+#include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/pki/pki.hpp"
 
@@ -38,7 +39,7 @@ void SiteCertificates::stop() {
 asio::awaitable<void> SiteCertificates::watch(Alive alive) {
   while (!alive.expired()) {
     if (queue_.leading()) start_due(alive);
-    co_await async::sleep_for(kDueLookPeriod);
+    co_await async::sleep_for(base::until_next(kDueLookPeriod));
   }
 }
 

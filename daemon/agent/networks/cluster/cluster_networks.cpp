@@ -192,7 +192,7 @@ asio::awaitable<void> ClusterNetworks::keep_tunnels_guarded() {
 asio::awaitable<void> ClusterNetworks::watch_local_address() {
   async::Signal never(context_.loop);
   while (true) {
-    co_await never.changed_within(kLocalAddressPeriod);
+    co_await never.changed_within(base::until_next(kLocalAddressPeriod));
     if (!plane_.follow_address()) continue;
     resend();
     probes_.take_directory();
