@@ -212,6 +212,7 @@ Result<std::unique_ptr<Stream>> Page::connect(std::string source) {
 asio::awaitable<void> Page::serve_stream(std::unique_ptr<Stream> stream, transport::TlsStream* tls,
                                          std::string source) {
   const auto client = clients_.insert(clients_.end(), Client{*stream, source});
+  client_added_.notify();
   const Status placed = assign(*client, nullptr);
   boost::system::error_code no_handshake;  // the browser tells its user why
   if (placed && tls) {
@@ -328,6 +329,7 @@ void Page::close_unwanted() {
 asio::awaitable<void> Page::keep_closing() {
   while (server_) {
     close_unwanted();
+    if (clients_.empty()) co_await client_added_.changed();
     co_await async::sleep_for(kLoginCheckPeriod);
   }
 }

@@ -21,6 +21,7 @@
 #include "daemon/api/page/logins.hpp"
 #include "daemon/api/server/routing.hpp"
 #include "daemon/api/server/tcp_listener.hpp"
+#include "daemon/base/async/signal.hpp"
 #include "daemon/base/config.hpp"
 #include "daemon/transport/connection_slots.hpp"
 
@@ -115,6 +116,7 @@ class Page {
   TcpListener listener_;
   Logins logins_;
   std::list<Client> clients_;
+  async::Signal client_added_{loop_.get_executor()};
   transport::ConnectionSlots strangers_;  // connections without a login, by address
   transport::ConnectionSlots known_;      // logged-in connections, by the login's name
   base::MonoTime users_trusted_until_;

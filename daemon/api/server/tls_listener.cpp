@@ -145,6 +145,7 @@ asio::awaitable<void> TlsListener::serve(asio::ip::tcp::socket socket, std::stri
   const auto as_stranger = strangers_.acquire(source, base::mono_time(), evict);
   if (!as_stranger) co_return;
   clients_[key].since = base::mono_time();
+  client_added_.notify();
 
   Result<model::User> user = co_await async::catching(identify(tls));
   std::optional<transport::ConnectionSlots::Id> as_user;
@@ -201,6 +202,7 @@ asio::awaitable<void> TlsListener::keep_up() {
 
 asio::awaitable<void> TlsListener::close_unwanted() {
   while (acceptor_.is_open()) {
+    if (clients_.empty()) co_await client_added_.changed();
     co_await async::sleep_for(kUserCheckPeriod);
     if (clients_.empty() || !acceptor_.is_open()) continue;
     const base::MonoTime now = base::mono_time();

@@ -20,6 +20,7 @@
 #include "daemon/api/http/stream.hpp"
 #include "daemon/api/server/server.hpp"
 #include "daemon/api/server/tcp_listener.hpp"
+#include "daemon/base/async/signal.hpp"
 #include "daemon/manager/control.hpp"
 #include "daemon/transport/address.hpp"
 #include "daemon/transport/connection_slots.hpp"
@@ -67,6 +68,7 @@ class TlsListener {
   transport::ConnectionSlots users_;      // users' connections, by user name
   transport::LimitedLog log_;
   std::map<Stream*, Client> clients_;
+  async::Signal client_added_{loop_.get_executor()};
   base::MonoTime caught_up_at_;  // the store has every removal from before this time
   transport::TlsContext context_;
   std::string context_made_for_;  // the root and the host names that context_ was made for
