@@ -83,6 +83,15 @@ Output Raft::step(Input input, Tick now) {
   return out;
 }
 
+// A leader's other timeouts can wait for its next heartbeat, which delays them by one tick at most.
+// A follower needs the time only to repeat a read, or once the leader's heartbeat is overdue.
+Tick Raft::idle_until() const {
+  if (const Leader* leader = std::get_if<Leader>(&role_)) return leader->heartbeat_at;
+  const Follower* follower = std::get_if<Follower>(&role_);
+  if (follower == nullptr || !follower->leader || !follower->asking.empty()) return {};
+  return {follower->heard_at.value + kHeartbeatTicks + 1};
+}
+
 RoleName Raft::role() const {
   if (std::holds_alternative<Leader>(role_)) return RoleName::leader;
   if (std::holds_alternative<Candidate>(role_)) return RoleName::candidate;

@@ -53,6 +53,9 @@ class Raft {
   // Processes one input, and returns the work for the caller to do. Requires: `now` never
   // decreases.
   Output step(Input input, Tick now);
+  // The caller may omit the input TimePassed before this tick, and must give it at every tick from
+  // then on. The tick may be in the past, and each step may change it.
+  Tick idle_until() const;
 
   RoleName role() const;
   bool is_leader() const { return std::holds_alternative<Leader>(role_); }

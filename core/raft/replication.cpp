@@ -41,7 +41,7 @@ void Raft::advance_commit() {
   commit_ = index;
 }
 
-// Runs once per tick. Checks that this node may still lead, and sends the heartbeats that are due.
+// Checks that this node may still lead, and sends the heartbeats that are due.
 void Raft::lead(Tick now, Output& out) {
   Leader& leader = std::get<Leader>(role_);
   const bool heard = has_majority(log_.configuration(), [&](RaftId id) {

@@ -59,12 +59,12 @@ Result<std::unique_ptr<RaftMember>> RaftMember::open(asio::io_context& loop,
                         loaded.identity.generation};
   SKEP_TRY_ASSIGN(raft::Raft raft,
                   raft::Raft::start(std::move(options), loaded.restored(), now_tick()));
-  return std::unique_ptr<RaftMember>(
-      new RaftMember(loop, std::move(log), loaded.identity, std::move(raft), std::move(events)));
+  return std::unique_ptr<RaftMember>(new RaftMember(loop, std::move(log), loaded.identity,
+                                                    std::move(raft), seed, std::move(events)));
 }
 
 RaftMember::RaftMember(asio::io_context& loop, std::unique_ptr<storage::LogStore> log,
-                       storage::Identity identity, raft::Raft raft, Events events)
+                       storage::Identity identity, raft::Raft raft, uint64_t seed, Events events)
     : loop_(loop),
       identity_(identity),
       raft_(std::move(raft)),
@@ -76,6 +76,7 @@ RaftMember::RaftMember(asio::io_context& loop, std::unique_ptr<storage::LogStore
       pause_timer_(loop),
       clock_(now_tick()),
       tick_(clock_),
+      phase_(std::chrono::nanoseconds(static_cast<uint32_t>(seed)) % kTick),
       told_(raft_.snapshot_index()),
       refusal_log_([](std::string_view line) { base::log_warning("raft", line); }) {}
 
@@ -194,12 +195,13 @@ void RaftMember::take_snapshot(raft::Index applied, uint64_t keep_entries,
 
 // Converts real time to the time that raft sees. While this process's event loop is stalled it
 // reads no messages, and raft could wrongly conclude that the other members are gone. So a short
-// stall counts as only one heartbeat interval. A stall beyond the election timeout counts in full,
-// because the others have held an election by then.
+// stall counts as only one heartbeat interval, or as the planned sleep if that is longer. A stall
+// beyond the election timeout counts in full, because the others have held an election by then.
 raft::Tick RaftMember::tick_at(raft::Tick clock) const {
   const uint64_t passed = clock.value - clock_.value;
   if (passed > raft::kElectionTicksMax) return {tick_.value + passed};
-  return {tick_.value + std::min(passed, raft::kHeartbeatTicks)};
+  const uint64_t expected = std::max(wake_at_.value, clock_.value + raft::kHeartbeatTicks);
+  return {tick_.value + std::min(passed, expected - clock_.value)};
 }
 
 void RaftMember::step(raft::Input input) {
@@ -212,11 +214,12 @@ void RaftMember::step(raft::Input input) {
     const raft::Tick clock = now_tick();
     tick_ = tick_at(clock);
     clock_ = clock;
+    if (std::holds_alternative<raft::TimePassed>(next)) timer_tick_ = tick_;
     carry_out(raft_.step(std::move(next), tick_));
   }
   stepping_ = false;
   if (stopped_) return;
-  if (!ticking_ && needs_ticks()) arm_tick();
+  if (needs_ticks()) arm_tick();
   if (events_.settled) events_.settled();
 }
 
@@ -412,13 +415,20 @@ bool RaftMember::needs_ticks() const {
   return !raft_.leader_is_ready() || raft_.configuration().members().size() > 1;
 }
 
+// Sets the timer for the next tick that raft needs. A follower's timer doesn't fire while the
+// leader's heartbeats arrive on time, because each of them moves it.
 void RaftMember::arm_tick() {
-  ticking_ = true;
-  tick_timer_.expires_after(kTick);
+  const raft::Tick due = std::max(raft_.idle_until(), timer_tick_.next());
+  raft::Tick wake_at{clock_.value + due.value - tick_.value};
+  // A leader sleeps until a multiple of the heartbeat interval, to wake together with the periodic
+  // jobs (base::until_next()). That delays one heartbeat by a tick; the next ones are in step.
+  while (raft_.is_leader() && due > tick_ && wake_at.value % raft::kHeartbeatTicks != 0)
+    wake_at = wake_at.next();
+  if (std::exchange(wake_at_, wake_at) == wake_at) return;
+  const base::MonoTime begin(kTick * static_cast<int64_t>(wake_at.value));
+  tick_timer_.expires_at(raft_.is_leader() ? begin : begin + phase_);
   tick_timer_.async_wait(background_.guard([this](const boost::system::error_code& error) {
-    if (error) return;
-    ticking_ = false;
-    step(raft::TimePassed{});
+    if (!error) step(raft::TimePassed{});
   }));
 }
 

@@ -127,7 +127,7 @@ class RaftMember {
   using Answer = std::function<void(Status)>;
 
   RaftMember(asio::io_context& loop, std::unique_ptr<storage::LogStore> log,
-             storage::Identity identity, raft::Raft raft, Events events);
+             storage::Identity identity, raft::Raft raft, uint64_t seed, Events events);
 
   raft::Tick tick_at(raft::Tick clock) const;
   void step(raft::Input input);
@@ -166,6 +166,11 @@ class RaftMember {
   asio::steady_timer pause_timer_;    // runs between two batches of entries
   raft::Tick clock_;                  // the real time of the last step
   raft::Tick tick_;                   // the time that raft was given then
+  raft::Tick timer_tick_;             // raft's time at the last TimePassed
+  raft::Tick wake_at_;                // the real time for which tick_timer_ is set
+  // How far into a tick a member without the leadership wakes. It is random, so that two members
+  // whose election timeouts end in the same tick don't split the vote.
+  const std::chrono::nanoseconds phase_;
   bool disk_silent_ = false;
   std::optional<raft::SnapshotPointer> loading_;  // being read from disk for delivery
   raft::Index told_;                              // the last entry delivered, or the snapshot's
@@ -174,7 +179,6 @@ class RaftMember {
   bool started_ = false;
   bool paused_ = false;
   bool stepping_ = false;
-  bool ticking_ = false;
   bool saving_ = false;
   bool stopped_ = false;
   bool unreadable_ = false;  // the entry after told_ can't be applied

@@ -17,6 +17,27 @@ TEST_CASE("three members elect a leader, and one that starts late follows it") {
   CHECK(group.raft(3).commit() == group.raft(*group.leader()).commit());
 }
 
+TEST_CASE("followers need no ticks while heartbeats arrive, and notice a dead leader in time") {
+  Group group = led_by_one(voters({1, 2, 3}), 3);
+  std::map<uint64_t, uint64_t> ticks;  // by member
+  const auto pass_one_tick = [&] {
+    group.time_passes();
+    for (uint64_t id = 1; id <= 3; ++id) {
+      if (!group.up(id) || group.now() < group.raft(id).idle_until()) continue;
+      group.tick(id);
+      ++ticks[id];
+    }
+    group.settle();
+  };
+  for (uint64_t tick = 0; tick < 50 * kHeartbeatTicks; ++tick) pass_one_tick();
+  CHECK(ticks[1] == 50);
+  CHECK(ticks[2] + ticks[3] == 0);
+  group.crash(1);
+  for (uint64_t tick = 0; tick < kElectionTicksMax; ++tick) pass_one_tick();
+  CHECK(group.raft(2).leader() != RaftId{1});
+  CHECK(group.raft(3).leader() != RaftId{1});
+}
+
 // Guard: advance_election sends a granted vote only when vote_is_durable.
 TEST_CASE("a vote is durable before it is sent (trap 3)") {
   Group group(voters({1, 2, 3}), 3);
