@@ -37,8 +37,9 @@ constexpr size_t kBatchBytesMax = 2 << 20;
 constexpr milliseconds kConnectTimeout{1'000};
 // Redial a peer that accepts nothing for this long.
 constexpr milliseconds kCallDeadline{2'000};
-// While there is traffic, request an acknowledgement at this interval or after this many bytes.
-constexpr milliseconds kAskPeriod{100};
+// While there is traffic, request an acknowledgement at this interval or after this many bytes. The
+// interval spans several heartbeats, and is well below kReachableFor.
+constexpr milliseconds kAskPeriod{500};
 constexpr size_t kAskBytes = 256 << 10;
 // Sending to a peer pauses while this many bytes are unacknowledged. That keeps the connection's
 // send queue below Connection::kQueueBytesMax, at which the connection would be closed.
