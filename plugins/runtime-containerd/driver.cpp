@@ -32,7 +32,8 @@ using sdk::json;
 
 namespace {
 
-constexpr int kCheckIntervalMs = 200;  // how late a cancellation may be noticed
+// A check reads all pending calls, so the cancellations within this time share one check.
+constexpr int kCheckDelayMs = 100;
 
 // The state that exists once the driver is configured.
 struct Session {
@@ -59,18 +60,20 @@ struct Session {
   Session(const Session&) = delete;
   Session& operator=(const Session&) = delete;
 
-  // Periodically ends pending calls that were cancelled or timed out. The timer may fire while the
+  // Soon ends the pending calls that were cancelled or timed out. The timer may fire while the
   // Session is being destroyed, when the driver's `session_` is already null. So its callback uses
-  // `this` instead.
-  void check_pending() {
-    rpc.after(kCheckIntervalMs, [this] {
-      check_pending();  // reschedule first, in case this check throws
+  // `this` instead. [any-thread]
+  void schedule_check() {
+    if (check_scheduled.exchange(true)) return;
+    rpc.after(kCheckDelayMs, [this] {
+      check_scheduled = false;
       held.check_all();
     });
   }
 
   Config config;
   PendingCalls held;
+  std::atomic<bool> check_scheduled = false;
   Rpc rpc;
   Monitor monitor;
   Leases leases;
@@ -91,6 +94,9 @@ class ContainerdDriver final : public sdk::Driver {
     session_.reset();
   }
   const void* interface(std::string_view id) noexcept override;
+  void on_cancel() noexcept override {
+    if (configured_) session_->schedule_check();
+  }
 
   json capabilities(const json&) { return {{"init", true}, {"confinement", true}}; }
   json configure(const json& request);
@@ -172,6 +178,7 @@ class ContainerdDriver final : public sdk::Driver {
   void hold(Call& call, const std::function<void(PendingCallPtr)>& begin) {
     if (!session_) return call.fail(SKEP_E_PRECONDITION, "the driver is not configured");
     const PendingCallPtr held = session_->held.add(std::move(call));
+    session_->schedule_check();  // the call may have been cancelled before it was added
     held->fail_if_throws([&] { begin(held); });
   }
   template <class Part>
@@ -183,6 +190,7 @@ class ContainerdDriver final : public sdk::Driver {
   }
 
   std::unique_ptr<Session> session_;
+  std::atomic<bool> configured_ = false;  // for on_cancel(), which may overlap configure()
   std::atomic<bool> shutting_down_ = false;
 };
 
@@ -198,7 +206,7 @@ json ContainerdDriver::configure(const json& request) {
   session_ = std::make_unique<Session>(std::move(config),
                                        [this](int level, std::string text) { log(level, text); });
   session_->monitor.begin([&sweep = session_->sweep] { sweep.repeat(); });
-  session_->check_pending();
+  configured_ = true;
   return json::object();
 }
 

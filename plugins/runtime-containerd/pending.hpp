@@ -1,6 +1,6 @@
-// Calls from the plugin host that the driver answers later, such as `wait` and event streams. One
-// timer polls all of them for cancellation. A pending call completes exactly once, on whichever
-// comes first: its result, its cancellation, its deadline, or driver shutdown.
+// Calls from the plugin host that the driver answers later, such as `wait` and event streams. A
+// pending call completes exactly once, on whichever comes first: its result, its cancellation, its
+// deadline, or driver shutdown.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -51,7 +51,7 @@ using PendingCallPtr = std::shared_ptr<PendingCall>;
 class PendingCalls {
  public:
   PendingCallPtr add(sdk::Call call);
-  // Calls check() on every pending operation. Called by a timer.
+  // Calls check() on every pending operation, and forgets those that have ended.
   void check_all();
   // Ends all pending operations as cancelled.
   void abandon_all(std::string_view reason);

@@ -35,7 +35,7 @@ const schema::Documents& documents() {
 Operation::~Operation() {
   cancel();
   std::unique_lock lock(mutex_);
-  if (begun_) changed_.wait_for(lock, 30s, [this] { return over_; });
+  if (instance_) changed_.wait_for(lock, 30s, [this] { return over_; });
 }
 
 Outcome Operation::finish(std::chrono::milliseconds limit) {
@@ -54,8 +54,11 @@ void Operation::validate_against_schema(schema::Part part, const std::string& do
 }
 
 void Operation::cancel() {
-  const std::lock_guard lock(mutex_);
+  std::unique_lock lock(mutex_);
+  if (!instance_ || over_) return;
   cancelled_ = true;
+  lock.unlock();
+  instance_->cancel(instance_->self, reinterpret_cast<skep_op*>(this));
 }
 
 std::pair<json, size_t> Operation::item(size_t from_index,
@@ -165,7 +168,7 @@ OperationName Plugin::name_of(skep_call function) const {
 
 OperationPtr Plugin::begin(skep_call function, const json& request) {
   auto operation = std::make_shared<Operation>();
-  operation->begun_ = true;
+  operation->instance_ = instance_;
   operation->name_ = name_of(function);
   const std::string document = request.dump();
   operation->request_ = document;

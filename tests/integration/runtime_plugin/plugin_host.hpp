@@ -59,7 +59,7 @@ class Operation {
 
   std::mutex mutex_;
   std::condition_variable changed_;
-  bool begun_ = false;
+  const skep_instance* instance_ = nullptr;  // set once the operation has begun
   bool over_ = false;
   bool cancelled_ = false;
   Outcome outcome_;

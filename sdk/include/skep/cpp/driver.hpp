@@ -296,6 +296,11 @@ class Driver {
 
   // The driver's function table for an interface id such as "skep.volume/1", or nullptr.
   virtual const void* interface(std::string_view id) noexcept = 0;
+  // Called when the host has cancelled a call, which it also does at the call's deadline. A driver
+  // that keeps Call objects can then look for those that are cancelled(), instead of polling them.
+  // The call may have ended already, or not have reached its method yet. Must not block.
+  // [any-thread]
+  virtual void on_cancel() noexcept {}
 
   const skep_host* host() const noexcept { return host_; }
   // Writes a line to the daemon's log. Inside a synchronous driver method, the line is tagged with
@@ -466,6 +471,9 @@ const skep_instance* make_instance(const skep_host* host) noexcept {
       }
     };
     driver->instance_.destroy = [](void* self) { delete static_cast<Driver*>(self); };
+    driver->instance_.cancel = [](void* self, skep_op*) {
+      static_cast<Driver*>(self)->on_cancel();
+    };
     return &driver->instance_;
   } catch (...) {  // no exception may escape; nullptr reports the failure to the host
     return nullptr;
