@@ -220,10 +220,7 @@ json Transfers::manifest(const json& request) {
 }
 
 json Transfers::space() {
-  const auto reply = rpc_.call<::runtime::v1::ImageFsInfoResponse>(
-      "/runtime.v1.ImageService/ImageFsInfo", ::runtime::v1::ImageFsInfoRequest());
-  const std::string path =
-      reply.image_filesystems().empty() ? "" : reply.image_filesystems(0).fs_id().mountpoint();
+  const std::string path = image_folder();
   struct statvfs disk = {};
   if (::statvfs(path.c_str(), &disk) != 0) {
     throw Failure(SKEP_E_PRECONDITION,
@@ -231,6 +228,22 @@ json Transfers::space() {
   }
   return {{"used_bytes", (disk.f_blocks - disk.f_bfree) * disk.f_frsize},
           {"free_bytes", usable_bytes(disk)}};
+}
+
+// The folder in which containerd keeps images. The disk is measured every few seconds, and each
+// request wakes several threads of containerd, so its answer is reused for a minute.
+std::string Transfers::image_folder() {
+  std::unique_lock lock(folder_mutex_);
+  const auto now = std::chrono::steady_clock::now();
+  if (!folder_.empty() && now < folder_expiry_) return folder_;
+  lock.unlock();
+  const auto reply = rpc_.call<::runtime::v1::ImageFsInfoResponse>(
+      "/runtime.v1.ImageService/ImageFsInfo", ::runtime::v1::ImageFsInfoRequest());
+  lock.lock();
+  folder_ =
+      reply.image_filesystems().empty() ? "" : reply.image_filesystems(0).fs_id().mountpoint();
+  folder_expiry_ = now + std::chrono::minutes(1);
+  return folder_;
 }
 
 json Transfers::read(const PendingCall& held) {

@@ -7,6 +7,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <chrono>
+#include <mutex>
 #include <string>
 
 #include "runtime-containerd/config.hpp"
@@ -40,6 +42,7 @@ class Transfers {
  private:
   enum class Naming : uint8_t { if_absent, replace, replace_and_keep };
   void put_name(const std::string& name, const Blob& target, Naming naming);
+  std::string image_folder();
 
   static constexpr size_t kThreadsMax = 64;
 
@@ -47,6 +50,9 @@ class Transfers {
   const Config& config_;
   Leases& leases_;
   ImageStore& store_;
+  std::mutex folder_mutex_;  // guards the next two members
+  std::string folder_;
+  std::chrono::steady_clock::time_point folder_expiry_;
   CallThreads threads_{kThreadsMax, "too many transfers of images are under way"};
 };
 
