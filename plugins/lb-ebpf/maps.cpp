@@ -30,8 +30,9 @@ constexpr uint32_t kFragmentsMax = 4'096;
 // The most clients whose new connections are counted. If a client is evicted from that map, its
 // count starts again at zero.
 constexpr uint32_t kClientsMax = 4'096;
-// The pause between two checks of the table of UDP and closed flows. It grows by a multiple of the
-// time that the last check took, which bounds the CPU time that a flood can cost.
+// The pause between two checks of the table of UDP and closed flows, for each quarter of the table
+// that is free. It grows by a multiple of the time that the last check took, which bounds the CPU
+// time that a flood can cost.
 constexpr std::chrono::milliseconds kSweepPause{250};
 constexpr int kPausesPerSweep = 10;
 // The driver evicts no flow that was used more recently. Two ticks are at least one whole second.
@@ -152,7 +153,9 @@ void FlowTables::sweep(const std::stop_token& stop) {
       const uint64_t held = evict_idle(capacity * 5 / 8);
       due = added + std::max(capacity * 3 / 4, held) - held;
     }
-    pause = kSweepPause + (std::chrono::steady_clock::now() - began) * kPausesPerSweep;
+    const auto free_quarters = static_cast<int64_t>(1 + (due - added) * 4 / capacity);
+    pause =
+        kSweepPause * free_quarters + (std::chrono::steady_clock::now() - began) * kPausesPerSweep;
   }
 }
 
