@@ -226,7 +226,6 @@ void add_plugin_test(const Command& group) {
   const auto text = [&](const char* name, const char* about) {
     command.text(name, options.texts[name], "string", about);
   };
-  text("--kind", "Only the cases of this kind, and the generic ones");
   text("--filter", "Only cases whose name matches, as \"volume.*\"");
   command.flag("--in-process", options.in_process,
                "Load the plugin into the process of the test instead of one of its own");

@@ -27,10 +27,10 @@ Result<Asked> parse(const std::vector<std::string>& words) {
   KitOptions& options = asked.options;
   std::string timeout;
   const std::map<std::string, std::string*, std::less<>> with_value{
-      {"--kind", &options.kind},       {"--filter", &options.filter},
-      {"--junit", &options.junit},     {"--config", &options.config},
-      {"--profile", &options.profile}, {"--host", &options.host_program},
-      {"--scratch", &options.scratch}, {"--timeout-ms", &timeout}};
+      {"--filter", &options.filter},     {"--junit", &options.junit},
+      {"--config", &options.config},     {"--profile", &options.profile},
+      {"--host", &options.host_program}, {"--scratch", &options.scratch},
+      {"--timeout-ms", &timeout}};
   for (size_t i = 0; i < words.size(); ++i) {
     const std::string& word = words[i];
     const size_t equals = word.starts_with("--") ? word.find('=') : std::string::npos;
@@ -83,7 +83,6 @@ Result<int> test_file(const Asked& asked, const std::string& file, std::ostream&
 constexpr const char* kUsage =
     "Usage: skep-plugin-test FILE... [OPTIONS]\n\n"
     "Runs a volume, network or balancer driver through the cases of its kind.\n\n"
-    "  --kind KIND      only the cases of this kind (and the generic ones)\n"
     "  --in-process     load the driver into the test's process instead of a helper\n"
     "  --filter GLOBS   only cases whose name matches one of them (\"volume.life.*,*.fuzz.*\");\n"
     "                   one case in-process is not forked\n"

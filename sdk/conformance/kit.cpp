@@ -52,20 +52,12 @@ bool chosen(const std::string& filter, const std::string& name) {
   return false;
 }
 
-// Returns the kinds of driver to test: the kind named `wanted` or, if `wanted` is empty, every kind
-// that the plugin file declares in its ELF note.
-Result<std::vector<const Kind*>> kinds_of(const Plugin& plugin, const std::string& wanted) {
+// Returns the kinds of driver to test: those that the plugin file declares in its ELF note.
+Result<std::vector<const Kind*>> kinds_of(const Plugin& plugin) {
   std::vector<const Kind*> found;
   const std::set<std::string_view> named = kind_names(plugin.identity);
-  if (!wanted.empty() && !named.contains(wanted)) {
-    return fail(ErrorKind::invalid,
-                fmt::format("{} is not a driver of kind {}: its note has no interface of that kind",
-                            plugin.path, wanted));
-  }
   for (const Kind* const kind : kinds()) {
-    if (named.contains(kind->name()) && (wanted.empty() || kind->name() == wanted)) {
-      found.push_back(kind);
-    }
+    if (named.contains(kind->name())) found.push_back(kind);
   }
   if (!found.empty()) return found;
   return fail(
@@ -77,7 +69,7 @@ Result<std::vector<const Kind*>> kinds_of(const Plugin& plugin, const std::strin
 Result<Selection> select(const KitOptions& options) {
   Selection selection;
   SKEP_TRY_ASSIGN(selection.plugin, plugin_of(options));
-  SKEP_TRY_ASSIGN(const std::vector<const Kind*> kinds, kinds_of(selection.plugin, options.kind));
+  SKEP_TRY_ASSIGN(const std::vector<const Kind*> kinds, kinds_of(selection.plugin));
   std::vector<Case> all = generic_cases();
   for (const Kind* const kind : kinds) {
     for (std::vector<Case> more : {life_cases(*kind), kind->cases()}) {

@@ -28,7 +28,6 @@ enum class Mode : uint8_t { process, in_process };
 
 struct KitOptions {
   std::string file;  // the driver's .so; made absolute
-  std::string kind;  // "volume"; empty: every kind the driver's note names
   Mode mode = Mode::process;
   std::string filter;        // globs over case names, "volume.life.*,*.fuzz.*"; empty: all
   std::string config;        // JSON object, the driver's configuration; empty: made from its schema

@@ -55,7 +55,7 @@ def main(kit, host, driver, mode, *options):
         scratch, profile = pathlib.Path(folder, mode), pathlib.Path(folder, "profile.json")
         scratch.mkdir()
         profile.write_text(json.dumps(PROFILES[pathlib.Path(driver).stem]))
-        status = subprocess.call([kit, driver, "--kind", "network", "--host", host, "--profile", profile, "--scratch", scratch,
+        status = subprocess.call([kit, driver, "--host", host, "--profile", profile, "--scratch", scratch,
                                   *(["--in-process"] if mode == "in-process" else []), *options])
         changes = sorted(state() ^ before)
     for line in changes:

@@ -162,7 +162,6 @@ TEST_CASE("a run that can't start exits with 2 and one error message") {
   refused({fake("volumes-nothing"), "other.so", "--junit", "x"}, "the report of one file");
   refused({"/no/such/driver.so"}, "can't be opened");
   refused({SKEP_TEST_PLUGIN_HOST}, "no_note");
-  refused({fake("volumes-nothing"), "--kind", "lb"}, "is not a driver of kind lb");
   refused({fake("volumes-nothing"), "--filter", "no.such*"}, "no case matches \"no.such*\"");
   refused({fake("volumes-nothing"), "--config", "[]"}, "the configuration is not a JSON object");
   refused({fake("volumes-nothing"), "--profile", "/no/such"}, "the profile /no/such can't be read");
