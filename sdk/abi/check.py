@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
 """The ABI guard: checks that the current headers are compatible with drivers compiled earlier.
 
-  check.py headers [--include DIR] [--locks DIR]  runs two checks on the headers in DIR
-  check.py binaries FILE|FOLDER...                each driver exports one symbol, shares none, and carries a note
+  check.py headers                  checks the binary layout
+  check.py api                      checks the documents and the source API against api_1_M.txt (see api.py)
+  check.py additions                prints the lines that are in no api_1_M.txt yet, for the next release
+  check.py binaries FILE|FOLDER...  each driver exports one symbol, shares none, and carries a note
 
-The headers must pass both checks:
-  lock      the blocks of static asserts (lock_1_M.c) compile against them
+The headers must pass two checks:
+  lock      the blocks of static asserts (lock_1_M.c) compile against them, for amd64 and for arm64
   coverage  once the headers' minor version is released, every field and constant appears in a block; until then
             the check lists what is still to be locked
 
@@ -16,15 +18,24 @@ import hashlib
 import os
 import pathlib
 import re
+import shutil
 import subprocess
 import sys
 
+sys.dont_write_bytecode = True
+import api
+
 HERE = os.path.dirname(os.path.abspath(__file__))
-INCLUDE = os.path.join(os.path.dirname(HERE), "include")
-# The SHA-256 of the block of each released minor: "lock_1_0.c": "..". 1.0 is a draft.
-RELEASED = {}
+SDK = pathlib.Path(HERE).parent
+INCLUDE = SDK / "include"
+TARGETS = ("x86_64-linux-gnu", "aarch64-linux-gnu")
+# The SHA-256 of the files of each released minor version. They are never edited.
+RELEASED = {
+    "api_1_0.txt": "426f193467b99203bf3f746b96788bbeace7f1c64115853d1487334218c817c3",
+    "lock_1_0.c": "88901de08627b76272af61b3f757408e15902f90469bfb613fe7609684ee1b67",
+}
 # Macros whose values aren't compiled into any driver.
-NOT_BINARY = {"SKEP_ABI_MINOR", "SKEP_ABI_TARGET_MINOR", "SKEP_EXPORT", "SKEP_TEXT_"}
+NOT_BINARY = {"SKEP_ABI_MINOR", "SKEP_ABI_TARGET_MINOR"}
 
 
 class Refused(Exception):
@@ -36,7 +47,35 @@ def run(*command):
 
 
 def compiler():
-    return os.environ.get("CC", "cc")
+    """Returns clang, which can compile for any processor."""
+    return next(filter(shutil.which, ("clang-16", "clang-19")), "clang")
+
+
+def read_lock(path):
+    content = path.read_bytes()
+    digest = hashlib.sha256(content).hexdigest()
+    if RELEASED.get(path.name, digest) != digest:
+        raise Refused(f"{path.name} was edited after its release")
+    return content.decode()
+
+
+def judge_additions(include, additions):
+    """Additions need a new minor version, so that a driver can tell whether its host has them."""
+    minor = re.search(r"^#define SKEP_ABI_MINOR (\d+)", pathlib.Path(include, "skep/abi.h").read_text("utf-8"), re.M)[1]
+    listed = "; ".join(additions)
+    if listed and f"lock_1_{minor}.c" in RELEASED:
+        raise Refused(f"minor {minor} is released, so raise SKEP_ABI_MINOR to add {listed}")
+    return f"the release of minor {minor} must lock {listed}" if listed else "all is locked"
+
+
+def report(name, check, *arguments):
+    """Prints the result of a check, and returns the exit code for it."""
+    try:
+        print(f"{name}: accepted: {check(*arguments)}")
+        return 0
+    except Refused as reason:
+        print(f"{name}: refused: {reason}")
+        return 1
 
 
 # ---- lock ------------------------------------------------------------------------------------------------
@@ -50,15 +89,14 @@ def check_lock(include, locks):
     if not names:
         raise Refused("there is no block at all")
     for name in names:
-        path = os.path.join(locks, name)
-        with open(path, "rb") as file:
-            digest = hashlib.sha256(file.read()).hexdigest()
-        if RELEASED.get(name, digest) != digest:
-            raise Refused(f"{name} was edited after its release")
-        result = run(compiler(), "-std=c11", "-fsyntax-only", "-I", include, "-I", HERE, path)
-        if result.returncode != 0:
-            told = re.findall(r"error: (.*)", result.stderr) or [result.stderr.strip()]
-            raise Refused(f"{name}: " + "; ".join(told[:3]))
+        path = pathlib.Path(locks, name)
+        read_lock(path)
+        for target in TARGETS:
+            result = run(compiler(), f"--target={target}", "-ffreestanding", "-std=c11", "-fsyntax-only",
+                         "-I", include, "-I", HERE, path)
+            if result.returncode != 0:
+                told = re.findall(r"error: (.*)", result.stderr) or [result.stderr.strip()]
+                raise Refused(f"{name} on {target}: " + "; ".join(told[:3]))
     return ", ".join(names) + (" holds" if len(names) == 1 else " hold")
 
 
@@ -79,22 +117,32 @@ def unlocked_in(text, locked):
 def check_coverage(include, locks):
     locked = "".join(pathlib.Path(locks, name).read_text("utf-8") for name in blocks(locks))
     text = "".join(header.read_text("utf-8") for header in sorted(pathlib.Path(include).glob("skep/*.h")))
-    minor = re.search(r"^#define SKEP_ABI_MINOR (\d+)", text, re.M)[1]
-    unlocked = ", ".join(unlocked_in(re.sub(r"/\*.*?\*/", " ", text, flags=re.S), locked))
-    if unlocked and f"lock_1_{minor}.c" in RELEASED:
-        raise Refused(f"{unlocked}: in no block; minor {minor} is released, so raise SKEP_ABI_MINOR")
-    return f"the release of minor {minor} must lock {unlocked}" if unlocked else "all is locked"
+    return judge_additions(include, unlocked_in(api.without_comments(text), locked))
 
 
 def check_headers(include, locks):
-    refused = 0
-    for name, check in (("lock", check_lock), ("coverage", check_coverage)):
-        try:
-            print(f"{name}: accepted: {check(include, locks)}")
-        except Refused as reason:
-            refused += 1
-            print(f"{name}: refused: {reason}")
-    return 1 if refused else 0
+    return report("lock", check_lock, include, locks) | report("coverage", check_coverage, include, locks)
+
+
+# ---- api -------------------------------------------------------------------------------------------------
+
+def api_additions(sdk):
+    """The lines that the SDK in this folder has beyond all releases. Raises Refused for any other difference."""
+    locked = {line for name in RELEASED if name.startswith("api_")
+              for line in read_lock(pathlib.Path(HERE, name)).splitlines()}
+    present = dict.fromkeys(api.lines(sdk))
+    added = [line for line in present if line not in locked]
+    owners = {line.split(": ")[0] for line in locked}
+    faults = [f"changed or removed: {line}" for line in sorted(locked - set(present))]
+    faults += [f"new, so it must be optional: {line}" for line in added
+               if api.is_obligation(line) and line.split(": ")[0] in owners]
+    if faults:
+        raise Refused("\n  ".join(["this would break existing drivers", *faults]))
+    return added
+
+
+def check_api(sdk):
+    return judge_additions(sdk / "include", api_additions(sdk))
 
 
 # ---- binaries --------------------------------------------------------------------------------------------
@@ -120,11 +168,8 @@ def symbol_faults(path):
 
 def note_faults(path):
     notes = run("readelf", "--notes", "--wide", path).stdout
-    wanted = re.search(r"^\s*skep\s+0x([0-9a-f]+)\s", notes, re.M)
-    if not wanted:
+    if not re.search(r"^\s*skep\s+0x[0-9a-f]+\s", notes, re.M):
         yield "has no note of skep (SKEP_DECLARE_NOTE)"
-    elif int(wanted[1], 16) != 256:
-        yield f"has a note of {int(wanted[1], 16)} bytes; wanted 256"
 
 
 def check_binaries(places):
@@ -148,13 +193,17 @@ def check_binaries(places):
 def main():
     parser = argparse.ArgumentParser(description=__doc__.split("\n")[0])
     verbs = parser.add_subparsers(dest="verb", required=True)
-    of_headers = verbs.add_parser("headers")
-    of_headers.add_argument("--include", default=INCLUDE)
-    of_headers.add_argument("--locks", default=HERE)
+    for verb in ("headers", "api", "additions"):
+        verbs.add_parser(verb)
     verbs.add_parser("binaries").add_argument("places", nargs="+")
     chosen = parser.parse_args()
     if chosen.verb == "headers":
-        return check_headers(chosen.include, chosen.locks)
+        return check_headers(INCLUDE, HERE)
+    if chosen.verb == "api":
+        return report("api", check_api, SDK)
+    if chosen.verb == "additions":
+        sys.stdout.writelines(line + "\n" for line in api_additions(SDK))
+        return 0
     return check_binaries(chosen.places)
 
 

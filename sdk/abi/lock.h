@@ -19,7 +19,7 @@ _Static_assert(sizeof(void*) == 8, "the layouts are those of 64-bit machines");
 #define LOCK_SIZE(type, bytes) \
   _Static_assert(sizeof(type) >= (bytes), #type " is shorter than it was")
 
-/* The struct's size never changes: it is passed by value or read from a file. */
+/* The struct's size never changes: it is passed by value. */
 #define LOCK_EXACT(type, bytes) _Static_assert(sizeof(type) == (bytes), #type " has another size")
 
 /* The field keeps its offset and type. */
@@ -41,6 +41,9 @@ _Static_assert(sizeof(void*) == 8, "the layouts are those of 64-bit machines");
 
 /* The constant keeps its value. */
 #define LOCK_VALUE(name, number) _Static_assert((name) == (number), #name " has another value")
+
+/* The constant may only grow. */
+#define LOCK_AT_LEAST(name, number) _Static_assert((name) >= (number), #name " has shrunk")
 
 /* The string keeps its value. */
 #define LOCK_TEXT(name, text)                                                                 \

@@ -1,8 +1,7 @@
 /* The guarantees that ABI 1.0 gives to every compiled driver.
  *
- * Until 1.0 is released, this block may follow the headers, in a commit that says so. After the
- * release it is never edited (check.py pins released blocks by hash). A later minor version gets
- * its own block for its additions: lock_1_1.c. The current headers must satisfy all blocks.
+ * This block is never edited: check.py has its hash. A later minor version gets its own block for
+ * its additions, such as lock_1_1.c. The current headers must satisfy all blocks.
  *
  * A line that doesn't compile means that a driver would break. Fix the header, not the lock.
  * SPDX-License-Identifier: Apache-2.0 */
@@ -111,14 +110,14 @@ LOCK_FIELD(skep_plugin, reserved, 68, uint32_t);
 LOCK_FIELD(skep_plugin, options_schema, 72, const char*);
 
 LOCK_VALUE(SKEP_NOTE_TYPE, 0x534b4550u);
-LOCK_VALUE(SKEP_NOTE_DESC_SIZE, 256);
+LOCK_AT_LEAST(SKEP_NOTE_DESC_SIZE, 256);
 
-LOCK_EXACT(struct skep_note, 276);
+LOCK_SIZE(struct skep_note, 276);
 LOCK_FIELD(struct skep_note, name_size, 0, uint32_t);
 LOCK_FIELD(struct skep_note, desc_size, 4, uint32_t);
 LOCK_FIELD(struct skep_note, type, 8, uint32_t);
 LOCK_ARRAY(struct skep_note, name, 12, char, 8);
-LOCK_ARRAY(struct skep_note, desc, 20, char, 256);
+LOCK_ARRAY(struct skep_note, desc, 20, char, SKEP_NOTE_DESC_SIZE);
 
 /* ---- skep/runtime.h */
 

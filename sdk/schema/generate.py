@@ -217,15 +217,23 @@ class DriverSide(cpp.Side):
             wrappers="".join(map(self.wrapper, operations)))
 
 
+def operations_headers(interfaces):
+    """Yields the name and the text of each generated C++ header."""
+    owners = {}
+    for interface in interfaces:
+        # A runtime replies later and has streams, so it uses the low-level API of skep/cpp/driver.hpp.
+        if interface.kind not in ("base", "runtime"):
+            yield f"cpp/{interface.kind}_operations.hpp", DriverSide().header(interface, owners)
+
+
 def generate(include, output):
-    interfaces, headers, embedded, owners = Contract(include).interfaces, output / "include/skep", cpp.NOTICE, {}
+    interfaces, headers, embedded = Contract(include).interfaces, output / "include/skep", cpp.NOTICE
     for interface in interfaces:
         name, schema = "-".join(filter(None, [interface.kind, interface.extension])), schema_file(interface)
         write_if_changed(output / f"schema/{name}.json", schema)
         embedded += f'{{"{interface.id}", R"schema({schema})schema"}},\n'
-        # A runtime replies later and has streams, so it uses the low-level API of skep/cpp/driver.hpp.
-        if interface.kind not in ("base", "runtime"):
-            write_if_changed(headers / f"cpp/{name}_operations.hpp", DriverSide().header(interface, owners))
+    for name, text in operations_headers(interfaces):
+        write_if_changed(headers / name, text)
     write_if_changed(headers / "schemas.inc", embedded)
     write_if_changed(headers / "catalog.inc", catalog(interfaces))
 

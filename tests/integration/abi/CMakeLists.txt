@@ -91,3 +91,7 @@ skep_suite(abi_daemon_test daemon_test.cpp
     SKEP_TEST_PLUGIN_HOST="$<TARGET_FILE:skep-plugin-host>"
   NEEDS skep-plugin-host ${plugins}
   TEST abi.daemon)
+
+# The examples' code is that of their release (sdk/abi/api.py). Built with the current headers, they must still load.
+add_test(NAME abi.examples_load COMMAND skep-plugin-test --filter generic.tables.*
+  $<TARGET_FILE:lb-null> $<TARGET_FILE:net-ip> $<TARGET_FILE:volume-dir> $<TARGET_FILE:volume-dir-c>)

@@ -9,23 +9,20 @@ SPDX-License-Identifier: Apache-2.0
 """
 import concurrent.futures
 import contextlib
-import hashlib
-import importlib.util
 import io
 import os
+import pathlib
 import shutil
 import subprocess
 import sys
 import tempfile
 import unittest
-import unittest.mock
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)))))
 ABI = os.path.join(ROOT, "sdk", "abi")
 sys.dont_write_bytecode = True
-spec = importlib.util.spec_from_file_location("check", os.path.join(ABI, "check.py"))
-check = importlib.util.module_from_spec(spec)
-spec.loader.exec_module(check)
+sys.path.insert(0, ABI)
+import check
 
 NEXT_MINOR = ("abi.h", "#define SKEP_ABI_MINOR 0", "#define SKEP_ABI_MINOR 1")
 THIS_MINOR = ("abi.h", "#define SKEP_ABI_MINOR 1", "#define SKEP_ABI_MINOR 0")
@@ -75,8 +72,9 @@ CHANGES = [
     ("make a pointer a number of the same width", [("abi.h", "  void* ctx;", "  uint64_t ctx;")], LAYOUT),
     ("append to a struct that is passed by value",
      [("abi.h", "} skep_str;", "  size_t capacity;\n} skep_str;")], LAYOUT),
-    ("append to the note", [("abi.h", "  char desc[SKEP_NOTE_DESC_SIZE];", "  char desc[SKEP_NOTE_DESC_SIZE];\n"
-                             "  uint32_t later;")], LAYOUT),
+    ("move a field on arm64 only",
+     [("abi.h", "  void* ctx;", "#ifdef __aarch64__\n  void* later;\n#endif\n  void* ctx;")], LAYOUT),
+    ("lengthen the note", [("abi.h", "#define SKEP_NOTE_DESC_SIZE 256", "#define SKEP_NOTE_DESC_SIZE 512")], NONE),
     ("shrink the note", [("abi.h", "#define SKEP_NOTE_DESC_SIZE 256", "#define SKEP_NOTE_DESC_SIZE 128")], LAYOUT),
     ("change an error code", [("abi.h", "#define SKEP_E_BUSY (-4)", "#define SKEP_E_BUSY (-14)")], LAYOUT),
     ("exchange two error codes",
@@ -103,6 +101,38 @@ CHANGES = [
      {"coverage"}),
 ]
 
+LAST_FIELD = "what snapshot returned.\n"  # of CreateVolume
+LAST_METHOD = "  virtual void shutdown() {}\n"
+TRIM = "  /* Trims.\n   * Request:\n   *   volume  id\n   * [changes volume]%s */\n  skep_call trim;\n"
+
+# (file, text, replacement, a part of the refusal)
+API_BREAKS = [
+    ("volume.h", "multi_node?", "many_nodes?", "removed: CreateVolume: 5 multi_node"),
+    ("volume.h", "multi_node?      bool", "multi_node?      text", "removed: CreateVolume: 5 multi_node"),
+    ("volume.h", "multi_node?", "multi_node ", "removed: CreateVolume: 5 multi_node"),
+    ("volume.h", "multi_node?", "later?  bool\n   *   multi_node?", "removed: CreateVolume: 5 multi_node"),
+    ("volume.h", LAST_FIELD, LAST_FIELD + "   *   later  bool\n", "optional: CreateVolume"),
+    ("volume.h", "local|global = local", "local|global = global", "removed: VolumeCapabilities: 0 scope"),
+    ("volume.h", "none|volume|node", "none|node", "fence may be volume"),
+    ("volume.h", LAST_OF_VOLUME, LAST_OF_VOLUME + TRIM % "", "optional: skep.volume/1: trim"),
+    ("runtime.h", "int 0..100 ", "int 0..200 ", "swappiness"),
+    ("abi.h", "[reads] [5 s]", "[reads] [4 s]", "probe reads, 5000 ms"),
+    ("abi.h", "   * [changes] [10 s]", "   * Request:\n   *   later  bool\n   * [changes] [10 s]", "shutdown: request"),
+    # This field is harmless in JSON, but would be a new parameter of the method in C++.
+    ("lb.h", "   *   task   id\n", "   *   task   id\n   *   later?  bool\n", "virtual int64_t cut("),
+    ("cpp/base.hpp", LAST_METHOD, "  virtual void shutdown(int how) {}\n", "virtual void shutdown()"),
+    ("cpp/base.hpp", LAST_METHOD, LAST_METHOD + "  virtual void later() = 0;\n", "optional: sdk::BaseDriver"),
+    ("c/driver.h", "void skep_log(", "void skep_print(", "skep_log"),
+    ("../../conformance/command_line.cpp", '"--junit"', '"--report"', "--junit"),
+    ("../../examples/volume-dir/driver.cpp", "require_file_name", "renamed", "examples/volume-dir/driver.cpp"),
+]
+API_ADDITIONS = [
+    ("volume.h", LAST_FIELD, LAST_FIELD + "   *   later?  bool\n"),
+    ("volume.h", "none|volume|node", "none|volume|node|rack"),
+    ("volume.h", LAST_OF_VOLUME, LAST_OF_VOLUME + TRIM % " [optional]"),
+    ("cpp/base.hpp", LAST_METHOD, LAST_METHOD + "  virtual void later() {}\n"),
+]
+
 
 def opinions(include, locks=ABI):
     """{opinion: (accepted, reason)}"""
@@ -118,36 +148,25 @@ def opinions(include, locks=ABI):
     return found
 
 
-class Copy:
-    """A changed copy of the headers."""
-
-    def __init__(self, edits):
-        self.folder = tempfile.TemporaryDirectory()
-        shutil.copytree(os.path.join(ROOT, "sdk", "include", "skep"), os.path.join(self.folder.name, "skep"))
-        for header, text, replacement in edits:
-            path = os.path.join(self.folder.name, "skep", header)
-            with open(path, encoding="utf-8") as file:
-                content = file.read()
-            assert content.count(text) == 1, f"{text!r} is {content.count(text)} times in {header}"
-            with open(path, "w", encoding="utf-8") as file:
-                file.write(content.replace(text, replacement))
-
-    def __enter__(self):
-        return self.folder.name
-
-    def __exit__(self, *reason):
-        self.folder.cleanup()
-
-
-def as_released():
-    """A context in which version 1.0 counts as released, with its block as it is now."""
-    with open(os.path.join(ABI, "lock_1_0.c"), "rb") as file:
-        return unittest.mock.patch.dict(check.RELEASED, {"lock_1_0.c": hashlib.sha256(file.read()).hexdigest()})
+@contextlib.contextmanager
+def changed_sdk(edits):
+    """A copy of the SDK's folder, with edits of files that are named from include/skep."""
+    with tempfile.TemporaryDirectory() as folder:
+        sdk = pathlib.Path(folder)
+        for part in ("include", "cmake", "conformance", "examples"):
+            shutil.copytree(check.SDK / part, sdk / part, copy_function=os.symlink)
+        for name, text, replacement in edits:
+            path = sdk / "include/skep" / name
+            content = path.read_text("utf-8")
+            assert content.count(text) == 1, f"{text!r} is {content.count(text)} times in {name}"
+            path.unlink()
+            path.write_text(content.replace(text, replacement), "utf-8")
+        yield sdk
 
 
 def opinions_about(edits):
-    with as_released(), Copy([NEXT_MINOR, *edits]) as include:
-        return opinions(include)
+    with changed_sdk([NEXT_MINOR, *edits]) as sdk:
+        return opinions(sdk / "include")
 
 
 class Headers(unittest.TestCase):
@@ -164,17 +183,31 @@ class Headers(unittest.TestCase):
         with tempfile.TemporaryDirectory() as locks:
             path = os.path.join(locks, "lock_1_0.c")
             shutil.copy(os.path.join(ABI, "lock_1_0.c"), path)
-            with as_released():
-                self.assertTrue(opinions(check.INCLUDE, locks)["lock"][0])
-                with open(path, "a", encoding="utf-8") as file:
-                    file.write("\n")
-                accepted, reason = opinions(check.INCLUDE, locks)["lock"]
+            self.assertTrue(opinions(check.INCLUDE, locks)["lock"][0])
+            with open(path, "a", encoding="utf-8") as file:
+                file.write("\n")
+            accepted, reason = opinions(check.INCLUDE, locks)["lock"]
         self.assertFalse(accepted)
         self.assertIn("edited after its release", reason)
 
     def test_a_folder_without_blocks_is_no_proof(self):
         with tempfile.TemporaryDirectory() as locks:
             self.assertFalse(opinions(check.INCLUDE, locks)["lock"][0])
+
+
+class Api(unittest.TestCase):
+    def test_each_incompatible_change_is_refused(self):
+        for *edit, reason in API_BREAKS:
+            with self.subTest(edit), changed_sdk([NEXT_MINOR, edit]) as sdk:
+                with self.assertRaises(check.Refused) as refused:
+                    check.check_api(sdk)
+                self.assertIn(reason, str(refused.exception))
+
+    def test_additions_are_accepted_in_a_new_minor_version_only(self):
+        with changed_sdk([NEXT_MINOR, *API_ADDITIONS]) as sdk:
+            self.assertIn("must lock", check.check_api(sdk))
+        with changed_sdk(API_ADDITIONS) as sdk, self.assertRaisesRegex(check.Refused, "raise SKEP_ABI_MINOR"):
+            check.check_api(sdk)
 
 
 DRIVER = """
