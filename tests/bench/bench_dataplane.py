@@ -26,19 +26,17 @@ import pathlib
 import random
 import subprocess
 import sys
-import threading
-import time
 from statistics import median
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(ROOT / "tests/integration/lb_ebpf"))
+sys.path[:0] = [str(ROOT / "tests/integration/lb_ebpf"), str(ROOT / "tests/nodes")]
 from cluster import CLIENT, VIP, Cluster, Namespace, backends, isolate
+from throughput import hand_made_vxlan, interleaved
 
 EMULATED = "--emulated" in sys.argv
 ROUNDS = 9
 TURNS = 2 if EMULATED else 10  # of each path in a round: a shared machine's speed changes within a second
 CONNECTIONS = 30 if EMULATED else 200  # in a turn
-STREAM_S = 0.5  # of each path in a round
 
 
 def routed(cluster):
@@ -123,28 +121,20 @@ def measure(server, client, address, port):
     return [float(word) for word in subprocess.check_output(words).split()]
 
 
-def overlay(cluster):
+def overlay():
+    cluster = Cluster(2)
     client, address, _ = direct_hooked(cluster)
     return client, cluster.tasks[1], address
 
 
-def hand_made_vxlan(cluster):
-    ends = Namespace(), Namespace()
-    for host, (node, peer, end) in enumerate(zip(cluster.nodes, reversed(cluster.nodes), ends), start=1):
-        node.run(f"""nft flush ruleset; echo 0 > /proc/sys/net/bridge/bridge-nf-call-iptables || :
-            ip link add hand up type bridge
-            ip link add tunnel up master hand mtu 1450 type vxlan id 1 dstport 4800 remote {peer.address}
-            ip link add port up master hand mtu 1450 type veth peer name eth1 mtu 1450 netns {end.name}""")
-        end.run(f"ip address add 10.0.1.{host}/24 dev eth1; ip link set eth1 up")
-    return *ends, "10.0.1.2"
-
-
-def encrypted(cluster):
+def encrypted():
+    cluster = Cluster(2)
     cluster.add_overlay(encrypted=True)
     return *cluster.tasks, cluster.tasks[1].place("overlay")["address"]
 
 
-def plain_wireguard(cluster):
+def plain_wireguard():
+    cluster = Cluster(2)
     cluster.add_overlay(encrypted=True)
     return *(Namespace(node.vxlan.folder / "wireguard-netns") for node in cluster.nodes), "241.1.0.2"
 
@@ -153,34 +143,16 @@ def plain_wireguard(cluster):
 STREAMS = {"overlay": (overlay, hand_made_vxlan, 0.95), "encrypted": (encrypted, plain_wireguard, 0.85)}
 
 
-def bits_per_second(client, server, address):
-    with server.listen(81) as listener:
-        sender, (receiver, _) = client.connect(address, 81), listener.accept()
-    block, received, begun = bytes(1 << 20), 0, time.monotonic()
-
-    def send():
-        with sender:
-            while time.monotonic() < begun + STREAM_S:
-                sender.sendall(block)
-    threading.Thread(target=send).start()
-    with receiver:
-        buffer = bytearray(len(block))
-        while count := receiver.recv_into(buffer):
-            received += count
-    return 8 * received / (time.monotonic() - begun)
-
-
 def compare_streams():
     """Returns whether a goal was missed."""
     print(f"{'':16}{'Mbit/s':>11}{'baseline':>11}{'ratio':>7}")
     missed = False
     for name, (*builders, goal) in STREAMS.items():
-        ways = [build(Cluster(2)) for build in builders]
-        rounds = [[bits_per_second(*way) / 1e6 for way in ways] for _ in range(ROUNDS)]
-        ratio = median(own / base for own, base in rounds)
+        samples = interleaved([build() for build in builders], ROUNDS)
+        ratio = median(own / base for own, base in zip(*samples))
         verdict = "" if EMULATED else f"   goal {goal:.2f}: {'met' if ratio >= goal else 'MISSED'}"
         missed |= ratio < goal and not EMULATED
-        print(f"{name:16}" + "".join(f"{median(column):11.0f}" for column in zip(*rounds)) + f"{ratio:7.3f}{verdict}")
+        print(f"{name:16}" + "".join(f"{median(column) / 1e6:11.0f}" for column in samples) + f"{ratio:7.3f}{verdict}")
     return missed
 
 
