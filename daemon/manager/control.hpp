@@ -30,6 +30,10 @@
 #include "daemon/storage/nameless_file.hpp"
 #include "daemon/transport/tunnel.hpp"
 
+namespace skep::async {
+class Signal;
+}
+
 namespace skep::manager {
 
 // --- metrics
@@ -166,6 +170,9 @@ class Control {
   virtual asio::awaitable<Status> fresh() = 0;
   // The leader's node id, or none. Managers only.
   virtual model::NodeId leader() const = 0;
+  // Is notified when the cluster's row or a manager's row may have changed, when this node begins
+  // to lead, and when its store is opened or closed. Waiters must tolerate other notifications.
+  virtual async::Signal& cluster_changes() = 0;
   virtual TrustInfo trust() const = 0;
   // Returns this node's metrics. This is cheap, because it only copies counters.
   virtual NodeMetrics metrics() const = 0;

@@ -194,6 +194,7 @@ Result<std::unique_ptr<Manager>> Manager::start(asio::io_context& loop, ManagerO
     self->note_root();
     if (self->options_.lock_changed) self->options_.lock_changed();
     if (self->options_.images_changed) self->options_.images_changed();
+    self->options_.cluster_changed();
   };
   queue_events.send = [self](const raft::Message& message) { self->peers_->send(message); };
   queue_events.broken = [self](const Error& why) {
@@ -415,6 +416,7 @@ void Manager::on_leading() {
   dispatcher_->start();
   members_->recheck();
   base::log_info("manager", "leading the cluster");
+  options_.cluster_changed();
   readiness_.notify();
   leader_->note_leader();
 }
@@ -438,10 +440,12 @@ void Manager::on_applied(const store::Applied& applied) {
       if (relocked && options_.lock_changed) options_.lock_changed();
       const bool relisted = relocked || cluster->before->images != cluster->after->images;
       if (relisted && options_.images_changed) options_.images_changed();
+      options_.cluster_changed();
       readiness_.notify();
     }
     if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
       members_changed = members_changed || concerns_members(*node);
+      if (node->before && node->before->manager) options_.cluster_changed();
       if (!node->after) {
         limits_.forget(node->before->id);
         server_->disconnect(node->before->id, "this node was removed from the cluster");

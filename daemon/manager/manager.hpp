@@ -59,6 +59,8 @@ struct ManagerOptions {
   std::function<void()> lock_changed;
   // Called on the loop when the stored images may have changed. Must not destroy the Manager.
   std::function<void()> images_changed;
+  // Called on the loop for Control::cluster_changes(). Must not destroy the Manager.
+  std::function<void()> cluster_changed = [] {};
   // Registers additional RPC methods. Their handlers may run after the Manager is destroyed.
   std::function<void(transport::RpcServer&)> more_routes;
   // Called once, in its own loop iteration, when the raft log becomes unwritable. The manager has

@@ -103,6 +103,7 @@ manager::ManagerOptions ManagerHost::manager_options(const pki::NodeCredentials&
   options.unlock_keys = keyring_.keys();
   options.lock_changed = [this] { loops_.lock.wake(); };
   options.images_changed = images_changed_;
+  options.cluster_changed = [this] { cluster_changes_.notify(); };
   options.more_routes = image_routes_;
   return options;
 }
@@ -140,6 +141,7 @@ Status ManagerHost::start(const pki::NodeCredentials& credentials,
   manager_ = std::move(*started);
   log_health_.clear();
   ++starts_;
+  cluster_changes_.notify();
   node_ = node;
   loops_.lock.wake();
   images_changed_();
@@ -170,6 +172,7 @@ void ManagerHost::close() {
   if (!manager_) return;
   std::shared_ptr<const store::View> rows = manager_->queue().store().snapshot();
   manager_.reset();
+  cluster_changes_.notify();
   freeing_ = std::jthread([gone = std::move(rows)] {});
 }
 

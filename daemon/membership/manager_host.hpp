@@ -17,6 +17,7 @@
 #include <string>
 #include <thread>
 
+#include "daemon/base/async/signal.hpp"
 #include "daemon/manager/manager.hpp"
 #include "daemon/membership/address_book.hpp"
 #include "daemon/membership/keyring.hpp"
@@ -47,6 +48,8 @@ class ManagerHost {
     return last_sink_;
   }
   void unsubscribe(uint64_t subscription) { sinks_.erase(subscription); }
+  // See Control::cluster_changes().
+  async::Signal& cluster_changes() { return cluster_changes_; }
 
   bool running() const { return manager_ != nullptr; }
   // Requires: running().
@@ -106,6 +109,7 @@ class ManagerHost {
   std::function<void()> images_changed_ = [] {};
   std::map<uint64_t, manager::Manager::EventSink> sinks_;  // by subscription
   uint64_t last_sink_ = 0;
+  async::Signal cluster_changes_{loop_.get_executor()};
   LogHealth log_health_;
   model::NodeId node_;  // the node id with which the Manager was started
   uint64_t starts_ = 0;

@@ -56,6 +56,7 @@ class NodeControl final : public manager::Control {
   asio::awaitable<netcheck::NodeReport> audit_networks(netcheck::NodeChoice peers) override;
   asio::awaitable<netcheck::Traffic> traffic() override { return host_.agent().traffic(); }
   void renew_session() override;
+  async::Signal& cluster_changes() override { return manager_.cluster_changes(); }
   uint64_t subscribe(std::function<void(const ClusterEvent&)> sink) override;
   void unsubscribe(uint64_t subscription) override { manager_.unsubscribe(subscription); }
 

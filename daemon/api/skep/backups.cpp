@@ -12,6 +12,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/backup/backups.hpp"
 
+#include <boost/asio/posix/stream_descriptor.hpp>
 #include <nlohmann/json.hpp>
 
 #include "core/base/time_text.hpp"
@@ -24,6 +25,7 @@
 #include "sdk/os/fail.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/json.hpp"
+#include "sdk/os/pidfd.hpp"
 #include "sdk/os/process.hpp"
 #include "sdk/os/sockets.hpp"
 
@@ -35,10 +37,10 @@ using JobAnswer = asio::awaitable<Result<nlohmann::json>>;
 constexpr uint64_t kJobRequestBytesMax = 64 << 10;  // the credentials join the cluster's row
 constexpr size_t kJobResultBytesMax = 4 << 20;
 constexpr size_t kBackupFailureBytesMax = 1000;
-constexpr std::chrono::milliseconds kJobLookPeriod{50};
-constexpr std::chrono::seconds kBackupLookPeriod{1};
-constexpr std::chrono::seconds kBackupIdlePeriod{15};  // on a worker, or while backups are off
-constexpr int kOutcomeTriesMax = 30;                   // a second apart, which outlasts an election
+constexpr std::chrono::seconds kBackupRetryDelay{1};
+// The schedule is in wall time, and nothing reports that the clock was set.
+constexpr std::chrono::minutes kScheduleWaitMax{1};
+constexpr int kOutcomeTriesMax = 30;  // a second apart, which outlasts an election
 
 // The text at `key`; empty if there is none.
 std::string job_text(const nlohmann::json& json, const char* key) {
@@ -88,13 +90,26 @@ bool owns_run(const Context& context, uint64_t revision) {
 // is killed when owns_run() no longer holds for it.
 JobAnswer run_job(Context& context, nlohmann::json job, Exchange* client,
                   std::optional<uint64_t> run) {
-  SKEP_CO_TRY_ASSIGN(const os::SocketPair lines, os::socket_pair(SOCK_STREAM));
+  SKEP_CO_TRY_ASSIGN(os::SocketPair lines, os::socket_pair(SOCK_STREAM));
   SKEP_CO_TRY_ASSIGN(const Descriptor result, os::memory_file());
   SKEP_CO_TRY_ASSIGN(os::Child child, start_job(context, job, lines.theirs.get(), result.get()));
+  const int pidfd = pidfd_open(child.pid(), 0);
+  if (pidfd < 0) co_return fail_errno("can't watch the backup job");
+  asio::posix::stream_descriptor process(context.loop, pidfd);
+  asio::posix::stream_descriptor output(context.loop, lines.ours.release());
+  // One wait serves the job's output, its end, and the changes that matter to owns_run().
+  async::Signal& news = context.control.cluster_changes();
+  const auto wake = [&news](const boost::system::error_code& error) {
+    if (!error) news.notify();
+  };
   for (std::string piece(16 << 10, '\0');;) {
-    co_await async::sleep_for(kJobLookPeriod);
+    process.async_wait(asio::posix::stream_descriptor::wait_read, wake);
+    output.async_wait(asio::posix::stream_descriptor::wait_read, wake);
+    co_await news.changed();
+    process.cancel();
+    output.cancel();
     const bool ended = child.wait_for(std::chrono::milliseconds(0)).has_value();
-    const ssize_t size = ::recv(lines.ours.get(), piece.data(), piece.size(), MSG_DONTWAIT);
+    const ssize_t size = ::recv(output.native_handle(), piece.data(), piece.size(), MSG_DONTWAIT);
     if (size <= 0 && ended) break;
     if (size > 0 && client)
       co_await client->write(
@@ -147,7 +162,7 @@ JobAnswer make_backup(Context& context, model::Backups begun, Exchange* client) 
     note_outcome(ended, made, context.options.now());
     const Result<std::string> stored = co_await context.control.write(ended);
     if (stored) break;
-    co_await async::sleep_for(kBackupLookPeriod);
+    co_await async::sleep_for(kBackupRetryDelay);
   }
   if (!begun.failure.empty()) co_return fail(ErrorKind::unavailable, begun.failure);
   co_return made;
@@ -211,6 +226,7 @@ Answer post_backup_job(Context& context, const Request& request, Exchange& excha
   audit(request, "starts the backup job " + job_text(job, "Action"));
   if (!co_await exchange.begin_stream(200, kMultiplexed)) co_return Response::sent();
   const Result<nlohmann::json> done = co_await carry_out_job(context, job, exchange);
+  context.control.cluster_changes().notify();  // a scheduled backup may be waiting for its turn
   const std::string last =
       done ? framed(/*is_stderr=*/false, json_text(*done)) : error_frame(done.error().message);
   co_await exchange.write(last);
@@ -258,26 +274,37 @@ Result<List> select_backup_targets(const store::View& store, const Request&) {
   });
 }
 
+// Does what the schedule asks of this node now. Returns how long the next call can wait, unless the
+// cluster changes.
+asio::awaitable<model::Nanoseconds> follow_backup_schedule(Context& context) {
+  const store::View* store = context.control.store();
+  const bool is_on = store && store->cluster() && !store->cluster()->backups.location.empty();
+  if (!is_on || !context.backup_turn.expired()) co_return kScheduleWaitMax;
+  if (!context.control.leader()) co_return kBackupRetryDelay;
+  const backup::Observer observer{context.control.membership().node, context.control.leader(),
+                                  context.options.now(), &base::find_time_zone};
+  const model::Backups next = backup::advance(*store, observer);
+  if (next == store->cluster()->backups) {
+    if (next.times.next <= observer.now) co_return kScheduleWaitMax;  // this node can't start it
+    co_return std::min<model::Nanoseconds>(next.times.next - observer.now, kScheduleWaitMax);
+  }
+  // A write that fails is tried again in the next call, and make_backup() stores its own outcome.
+  if (next.running_on == observer.self) {
+    const auto turn = std::make_shared<bool>();
+    context.backup_turn = turn;
+    std::ignore = co_await make_backup(context, next, nullptr);
+  } else {
+    std::ignore = co_await context.control.write(next);
+  }
+  co_return kBackupRetryDelay;
+}
+
 }  // namespace
 
 asio::awaitable<void> make_scheduled_backups(Context& context) {
-  for (bool is_on = true;;) {
-    co_await async::sleep_for(is_on ? kBackupLookPeriod : kBackupIdlePeriod);
-    const store::View* store = context.control.store();
-    is_on = store && store->cluster() && !store->cluster()->backups.location.empty();
-    if (!is_on || !context.backup_turn.expired() || !context.control.leader()) continue;
-    const backup::Observer observer{context.control.membership().node, context.control.leader(),
-                                    context.options.now(), &base::find_time_zone};
-    const model::Backups next = backup::advance(*store, observer);
-    if (next == store->cluster()->backups) continue;
-    // A write that fails is tried again in the next round, and make_backup() stores its own outcome.
-    if (next.running_on == observer.self) {
-      const auto turn = std::make_shared<bool>();
-      context.backup_turn = turn;
-      std::ignore = co_await make_backup(context, next, nullptr);
-    } else {
-      std::ignore = co_await context.control.write(next);
-    }
+  for (model::Nanoseconds wait = kBackupRetryDelay;;) {
+    co_await context.control.cluster_changes().changed_within(wait);
+    wait = co_await follow_backup_schedule(context);
   }
 }
 

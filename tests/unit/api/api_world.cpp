@@ -15,6 +15,7 @@
 #include "core/base/text.hpp"
 #include "daemon/api/page/page.hpp"
 #include "daemon/api/server/connection.hpp"
+#include "daemon/base/async/signal.hpp"
 #include "tests/unit/store/rows.hpp"
 
 namespace skep::api::test {
@@ -26,7 +27,8 @@ Error not_here() {
 
 class FakeControl final : public manager::Control {
  public:
-  explicit FakeControl(FakeCluster& cluster) : cluster_(cluster) {}
+  FakeControl(asio::io_context& loop, FakeCluster& cluster)
+      : cluster_(cluster), changes_(loop.get_executor()) {}
 
   manager::Membership membership() const override { return cluster_.membership; }
   const store::Store* store() const override {
@@ -90,9 +92,11 @@ class FakeControl final : public manager::Control {
   void renew_session() override {}
   uint64_t subscribe(std::function<void(const ClusterEvent&)>) override { return 1; }
   void unsubscribe(uint64_t) override {}
+  async::Signal& cluster_changes() override { return changes_; }
 
  private:
   FakeCluster& cluster_;
+  async::Signal changes_;
 };
 
 class NotListeningExec final : public agent::ExecStreams {
@@ -335,7 +339,7 @@ asio::awaitable<Result<int64_t>> FakeVolumes::usage(std::string name) {
 
 struct ApiWorld::Node {
   Node(boost::asio::io_context& loop, ApiWorld& world)
-      : control(world.cluster),
+      : control(loop, world.cluster),
         containers(world),
         networks(world),
         events(options.now),
