@@ -4,6 +4,8 @@
 
 #include <catch2/catch.hpp>
 
+#include "core/planner/volumes/leases.hpp"
+#include "core/rules/local_volumes.hpp"
 #include "core/status/status.hpp"
 #include "tests/unit/planner/world.hpp"
 
@@ -28,6 +30,9 @@ struct BackupWorld : World {
       if (one.check == status::Check::backups) text += one.what + ";";
     }
     return text;
+  }
+  model::VolumeLeaseId lease(const model::VolumeLease& wanted) {
+    return ask(planner::lease_volumes, wanted, ids(), now()).value();
   }
   // A service with the volume "data".
   static model::ServiceSpec database(const std::string& label, uint64_t replicas = 1) {
@@ -129,6 +134,14 @@ TEST_CASE_METHOD(BackupWorld, "a backup pauses an older task in which its comman
 TEST_CASE_METHOD(BackupWorld, "a volume with neither a task nor a claim may be a share to save") {
   start(database("pause", 0));
   CHECK_FALSE(backup::targets(store()).at(0).is_local);
+}
+
+TEST_CASE_METHOD(BackupWorld, "a task waits for a lease on the volume that its image declares") {
+  model::ServiceSpec wanted = spec("db", 1);
+  wanted.labels["skep.anonymous-volumes"] = "keep";
+  const std::string name = model::anonymous_volume_name("db.1.anon", "/data");
+  lease({.volumes = {name}, .node = node(0), .stops_users = true});
+  CHECK(running(start(wanted)) == 0);
 }
 
 TEST_CASE("a retention that could keep no backup is refused") {
