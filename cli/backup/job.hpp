@@ -15,6 +15,8 @@ namespace skep::cli {
 
 // The API's prefix; daemon/api/skep/backups.cpp describes the requests.
 inline const std::string kBackupsPath = "/skep/v1/backups";
+// The unfinished restores; see daemon/api/skep/restores.cpp.
+inline const std::string kRestoresPath = kBackupsPath + "/restores";
 
 // --- on the user's machine
 

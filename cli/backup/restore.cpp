@@ -4,6 +4,9 @@
 // and only then has skepd create the services. A node swaps a volume's files in only when they are
 // complete, so an interrupted restore leaves no half-filled volume. restic takes no lock here, so
 // that a drill never holds up the backups of the live cluster.
+//
+// Several volumes can't be swapped at once. So the job first marks the restore as unfinished, which
+// keeps their tasks from starting even if the job dies.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/core.h>
 #include <sys/socket.h>
@@ -20,6 +23,7 @@
 #include "cli/stack/rollout.hpp"
 #include "cli/values.hpp"
 #include "core/base/printable.hpp"
+#include "core/model/backups.hpp"
 #include "core/rules/image_reference.hpp"
 #include "sdk/os/fail.hpp"
 #include "sdk/os/files.hpp"
@@ -39,6 +43,7 @@ struct ChosenBackup {
   Json index;         // its backup.json
   std::string state;  // the cluster's snapshot
   Json plan;
+  std::set<std::string> restored{};  // the volumes that have its data once the restore has ended
 };
 
 // Asks skepd for the plan. If `backup` has one already, has skepd carry it out.
@@ -146,10 +151,11 @@ Result<Json> settings_for(const Refill& volume, const Json& target) {
 }
 
 // Checks that the plan's `target` can be filled, and adds it to `refills` unless its data is kept.
-Status check_refill(const BackupJob& job, const Json& index, const Json& target,
+Status check_refill(const BackupJob& job, ChosenBackup& backup, const Json& target,
                     std::vector<Refill>& refills) {
   Refill volume;
-  volume.saved = array_at(index, "/Volumes").at(static_cast<size_t>(integer_at(target, "/Index")));
+  volume.saved =
+      array_at(backup.index, "/Volumes").at(static_cast<size_t>(integer_at(target, "/Index")));
   const std::string name = text_at(volume.saved, "/Name"), node = text_at(target, "/Node");
   const std::string snapshot = text_at(volume.saved, "/Snapshot");
   SKEP_TRY_ASSIGN(volume.site, node.empty() ? find_volume(job.daemon, std::nullopt, name)
@@ -178,6 +184,7 @@ Status check_refill(const BackupJob& job, const Json& index, const Json& target,
     return fail(ErrorKind::conflict, volume.title() + " has data; add --replace to overwrite it" +
                                          (is_spare ? "" : ", or --keep to use it as it is"));
   }
+  if (is_done) backup.restored.insert(name);
   job_says("Keeping " + volume.title() + (is_done ? ", which was restored before." : "."));
   return {};
 }
@@ -203,37 +210,71 @@ Status upload_blobs(const BackupJob& job, const ChosenBackup& backup) {
   return {};
 }
 
+// The options that choose the same backup and volumes again.
+std::string options_to_repeat(const BackupJob& job, const ChosenBackup& backup) {
+  const std::string stack = text_at(job.request, "/Wish/Stack"),
+                    volume = text_at(job.request, "/Wish/Volume");
+  if (!stack.empty()) return "--backup " + backup.id + " --stack " + stack;
+  return "--backup " + backup.id + (volume.empty() ? " --all" : " --volume " + volume);
+}
+
+// Lets tasks start on the volumes of `mark`, which is an entry of kRestoresPath.
+Status unmark_restore(const Daemon& daemon, const Json& mark) {
+  SKEP_TRY(daemon.del("/skep/v1/volume-leases/" + text_at(mark, "/ID")));
+  return {};
+}
+
+// Ends this restore, and each interrupted one whose volumes are now all from `backup`.
+Status finish_restores(const BackupJob& job, const ChosenBackup& backup) {
+  // NAME@NODE restores only one of the volumes of that name.
+  const bool is_one_copy = text_at(job.request, "/Wish/Volume").find('@') != std::string::npos;
+  SKEP_TRY_ASSIGN(const Json marks, job.daemon.get(kRestoresPath));
+  for (const Json& mark : marks) {
+    const std::string options = text_at(mark, "/Options");
+    bool is_covered = !is_one_copy || options == options_to_repeat(job, backup);
+    for (const Json& name : array_at(mark, "/Volumes"))
+      is_covered &= backup.restored.contains(text_at(name, ""));
+    if (is_covered) {
+      SKEP_TRY(unmark_restore(job.daemon, mark));
+    } else {
+      job_says("WARNING: another restore is unfinished: " +
+               model::unfinished_restore_advice(options) + ".");
+    }
+  }
+  return {};
+}
+
 // Running services stay stopped until all volumes are filled, so none sees a mix of old and new.
 Result<Json> carry_out(const BackupJob& job, const ChosenBackup& backup,
                        std::vector<Refill> refills) {
-  // The services resume when this job ends, however it ends. An interrupted job can't say so then.
-  const auto exists = [](const Refill& one) { return one.site.exists().has_value(); };
-  const bool may_mix = flag_at(job.request, "/Replace") && refills.size() > 1 &&
-                       std::ranges::any_of(refills, exists);
-  const std::string mix =
-      "existing services start again on a mix of old and restored volumes; to mend that, repeat "
-      "the command with --replace --backup " +
-      backup.id;
-  if (may_mix) job_says("Note: if this restore is interrupted, " + mix + ".");
   std::vector<VolumeLease> leases;
   for (Refill& volume : refills) {
     const VolumeLease::Wish wish{.purpose = "a restore", .stops_users = true, .writes = true};
     SKEP_TRY_ASSIGN(auto lease, lease_for_copy(job.daemon, wish, volume.site, volume.query));
     if (lease) leases.push_back(std::move(*lease));
   }
+  if (refills.size() > 1) {
+    const std::string options = options_to_repeat(job, backup);
+    std::set<std::string> names;
+    for (const Refill& volume : refills) names.insert(volume.site.name);
+    const Json mark = {{"Options", options}, {"Volumes", names}};
+    // This comes first, because an interrupted job can't say it.
+    job_says("Note: " + model::unfinished_restore_advice(options) + ".");
+    SKEP_TRY(job.daemon.post(kRestoresPath, mark));
+  }
   for (const Refill& volume : refills) {
     const auto bytes = static_cast<uint64_t>(integer_at(volume.saved, "/Bytes"));
     const std::string title = volume.title() + " (" + format_decimal_bytes(bytes) + ")";
     const Strings file = {text_at(volume.saved, "/Snapshot"), text_at(volume.saved, "/File")};
-    Status filled = upload_from_backup(job.restic, file, volume.site.daemon,
-                                       volume.site.path("restore?" + volume.query), title);
-    if (!filled && may_mix && &volume != &refills.front()) filled.error().message += ". Now " + mix;
+    const Status filled = upload_from_backup(job.restic, file, volume.site.daemon,
+                                             volume.site.path("restore?" + volume.query), title);
     if (!filled) return fail(filled.error().within("the restore stopped at " + volume.title()));
     job_says("Restored " + title + ".");
   }
   SKEP_TRY(upload_blobs(job, backup));
   job_progress("Creating the services");
   SKEP_TRY_ASSIGN(Json done, merge_state(job, backup));
+  SKEP_TRY(finish_restores(job, backup));
   for (const VolumeLease& lease : leases) SKEP_TRY(lease.end());
   done["Starting"] = array_at(done, "/Services");
   for (const Refill& volume : refills) {
@@ -294,11 +335,30 @@ struct BackupRestoreFlags {
   RepositoryFlags repository;
   std::optional<std::string> backup, stack, volume;
   Strings substitutes;
-  bool all = false, replace = false, keep = false, allow_empty = false;
+  bool all = false, replace = false, keep = false, allow_empty = false, abandon = false;
 };
+
+// Needs no job and no repository, because those may be why the restore has failed.
+Result<int> abandon_restores(const Daemon& daemon, const BackupRestoreFlags& flags,
+                             const Strings& arguments) {
+  if (flags.all || flags.stack || flags.volume || flags.backup || flags.replace || flags.keep ||
+      flags.allow_empty || !flags.substitutes.empty() || !arguments.empty())
+    return fail(ErrorKind::invalid,
+                "--abandon ends all unfinished restores, and restores nothing; give it alone");
+  SKEP_TRY_ASSIGN(const Json marks, daemon.get(kRestoresPath));
+  if (marks.empty()) say("No restore is unfinished.");
+  for (const Json& mark : marks) {
+    if (!flags.wait.dry_run) SKEP_TRY(unmark_restore(daemon, mark));
+    say(fmt::format("{} the restore of {}. These volumes may have a mix of old and restored data.",
+                    flags.wait.dry_run ? "Would abandon" : "Abandoned",
+                    model::join(array_at(mark, "/Volumes").get<Strings>(), ", ")));
+  }
+  return 0;
+}
 
 Result<int> request_restore(const Daemon& daemon, const BackupRestoreFlags& flags,
                             const Strings& arguments) {
+  if (flags.abandon) return abandon_restores(daemon, flags, arguments);
   if (flags.all + flags.stack.has_value() + flags.volume.has_value() != 1 || flags.stack == "" ||
       flags.volume == "")
     return fail(ErrorKind::invalid, "give one of --all, --stack NAME and --volume NAME");
@@ -335,7 +395,7 @@ Result<int> request_restore(const Daemon& daemon, const BackupRestoreFlags& flag
 }  // namespace
 
 Result<Json> restore_backup(const BackupJob& job) {
-  SKEP_TRY_ASSIGN(const ChosenBackup backup, choose_backup(job));
+  SKEP_TRY_ASSIGN(ChosenBackup backup, choose_backup(job));
   job_says("Using backup " + backup.id + " of " + backup_time_text(text_at(backup.index, "/Time")) +
            ".");
   for (const Json& text : array_at(backup.index, "/Failures"))
@@ -345,7 +405,8 @@ Result<Json> restore_backup(const BackupJob& job) {
     job_says("Note: " + text_at(text, "") + ".");
   std::vector<Refill> refills;
   for (const Json& target : array_at(backup.plan, "/Targets"))
-    SKEP_TRY(check_refill(job, backup.index, target, refills));
+    SKEP_TRY(check_refill(job, backup, target, refills));
+  for (const Refill& volume : refills) backup.restored.insert(volume.site.name);
   SKEP_TRY_ASSIGN(const Json settings, job.daemon.get(kBackupsPath));
   const bool is_dry = flag_at(job.request, "/DryRun");
   const std::string verb = is_dry ? "Would restore " : "Restored ";
@@ -380,6 +441,7 @@ void add_backup_restore(const Command& group, const Daemon& daemon) {
   command.flag("--allow-empty", flags.allow_empty, "Also start services whose data has no backup");
   command.list("--substitute", flags.substitutes, "list",
                "Choose the node that replaces a lost one (OLD=NEW)");
+  command.flag("--abandon", flags.abandon, "Let tasks start after an interrupted restore");
   command.flag("--dry-run", flags.wait.dry_run, "Only show what would be restored, and where");
   flags.wait.declare(command);
   flags.repository.add_to(command);

@@ -81,6 +81,17 @@ Status add_labelled_volumes(const Daemon& daemon, const Json& node, Json& volume
   return {};
 }
 
+// Fails if a restore of `volume` is unfinished. Its mix of old and restored data must not become the
+// newest backup.
+Status check_not_restoring(const Json& restores, const Json& volume) {
+  for (const Json& restore : restores) {
+    const Json& names = array_at(restore, "/Volumes");
+    if (std::find(names.begin(), names.end(), value_at(volume, "/Name")) != names.end())
+      return fail(ErrorKind::conflict, "its restore is unfinished; see `skep status`");
+  }
+  return {};
+}
+
 // Runs `command` with the shell of the task's container.
 Status run_in_task(const Daemon& daemon, const std::string& task, const std::string& command) {
   const Json exec = {
@@ -211,6 +222,8 @@ class BackupRun {
 
   // Saves the volumes, and completes their entries. Call release_holds() afterwards.
   Status save_group(std::vector<Json>& group) {
+    SKEP_TRY_ASSIGN(const Json restores, job_.daemon.get(kRestoresPath));
+    for (const Json& volume : group) SKEP_TRY(check_not_restoring(restores, volume));
     for (const Json& volume : group) {
       for (const Json& one : array_at(volume, "/Commands")) {
         job_progress(text_at(volume, "/Name") + ": running its command");

@@ -18,6 +18,14 @@ namespace skep::model {
 inline constexpr std::array<std::string_view, 4> kBackupMethods = {"off", "live", "pause", "stop"};
 inline constexpr std::string_view kBackupCommandPrefix = "exec:";
 
+// Says what an unfinished restore means, and how to end it. `options` select its backup and volumes.
+inline std::string unfinished_restore_advice(const std::string& options) {
+  return "no task starts on the restore's volumes until it is finished. If it is interrupted, "
+         "repeat it with " +
+         options +
+         ", or accept a mix of old and restored data with `skep backup restore --abandon`";
+}
+
 // A part of the cluster's row, so only managers have it.
 struct Backups {
   uint64_t revision = 0;   // counts the changes; see backup::replace()

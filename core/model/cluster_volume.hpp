@@ -216,6 +216,10 @@ struct VolumeLease {
   bool writes = false;
   WallTime expires_at{};
   VolumeId cluster_volume{};  // set by the leader if `volumes` names a cluster volume
+  // A *lasting* lease marks a restore of several volumes as unfinished. It never expires, and has no
+  // node. It only keeps tasks that mount a volume of these names from being placed, so other leases
+  // can be taken beside it. Its `purpose` has the options with which to repeat the restore.
+  bool lasting = false;
   bool operator==(const VolumeLease&) const = default;
 
   bool excludes_tasks() const { return stops_users || writes; }

@@ -109,6 +109,13 @@ std::string mount_text(const std::string& text, const Task& task, const ServiceS
       .value_or("");
 }
 
+bool has_volume_named_by_node(const Task& task, const ServiceSpec& spec) {
+  return std::ranges::any_of(spec.task.container.mounts, [&](const Mount& mount) {
+    return mount.is_volume() && !mount.source.empty() &&
+           slot_volume_name(mount.source, task, spec.labels).empty();
+  });
+}
+
 std::vector<std::string> slot_volumes(const Task& task, const ServiceSpec& spec) {
   std::vector<std::string> names;
   for (const Mount& mount : spec.task.container.mounts) {

@@ -49,6 +49,10 @@ inline bool names_a_bind(std::string_view volume) {
 std::string mount_text(const std::string& text, const Task& task, const ServiceSpec& spec,
                        const Node* node);
 
+// Whether the name of one of the task's volumes depends on its node or its id, as
+// "data-{{.Node.Hostname}}" does. No claim records such a volume.
+bool has_volume_named_by_node(const Task& task, const ServiceSpec& spec);
+
 // Lists the local volumes that `task` passes on to the next task in its slot, with templates
 // expanded. So "data-{{.Task.Slot}}" is listed, but a name made from the task's id or its node
 // isn't. Returns nothing for a global service or job.

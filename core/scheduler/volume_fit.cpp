@@ -243,6 +243,25 @@ Status heed_leases(const store::View& view, const Task& task, VolumeFit& fit) {
   return free;
 }
 
+// Fails if a restore has begun to replace a volume of `task`, and hasn't finished. `fit` has the
+// cluster volumes that were chosen for the task.
+Status heed_restores(const store::View& view, const Task& task, const VolumeFit& fit) {
+  const auto blocks = [&](const model::VolumeLease& lease) {
+    if (!lease.lasting) return false;
+    Task placed = task;
+    placed.volumes = fit.volumes;
+    if (task.slot.node || !model::has_volume_named_by_node(task, *view.spec_of(task)))
+      return store::mounts_any_volume(view, placed, lease.volumes);
+    const auto mounts_on = [&](const model::Node& node) {
+      placed.node = node.id;
+      return store::mounts_any_volume(view, placed, lease.volumes);
+    };
+    return view.first<model::Node>(mounts_on) != nullptr;
+  };
+  if (!view.first<model::VolumeLease>(blocks)) return {};
+  return fail(ErrorKind::busy, "the restore of its volumes is unfinished; see `skep status`");
+}
+
 }  // namespace
 
 Result<VolumeFit> VolumeChooser::fit(const Task& task) {
@@ -268,6 +287,7 @@ Result<VolumeFit> VolumeChooser::fit(const Task& task) {
     if (!volume) continue;
     SKEP_TRY_ASSIGN(fit, with_volume(draft_, task, index, *volume, fit));
   }
+  SKEP_TRY(heed_restores(draft_, task, fit));
   return fit;
 }
 

@@ -293,6 +293,12 @@ class Assessment {
     const auto warn = [&](const std::string& what, const std::string& why) {
       report_.problems.push_back({Level::warning, Check::backups, {}, what, why});
     };
+    bool is_restoring = false;
+    view_.each<model::VolumeLease>([&](const store::Row<model::VolumeLease>& lease) {
+      if (!lease->lasting) return;
+      is_restoring = true;
+      warn("a restore is unfinished", model::unfinished_restore_advice(lease->purpose));
+    });
     const std::set<std::string> uncovered = backup::uncovered(view_);
     if (!uncovered.empty()) {
       warn("no backup covers " + *uncovered.begin() +
@@ -304,7 +310,9 @@ class Assessment {
                  "skep.backup=pause, or skep.backup=off if it needs no backup");
     }
     if (state.location.empty())
-      return backup::targets(view_).empty() ? "" : "off; `skep backup init` turns them on";
+      return !is_restoring && backup::targets(view_).empty()
+                 ? ""
+                 : "off; `skep backup init` turns them on";
     if (!state.failure.empty()) warn("the last backup failed", state.failure);
     if (const std::string why = backup::why_overdue(state, facts_.now); !why.empty())
       warn("a backup is overdue", why);

@@ -116,6 +116,7 @@ void fields(auto& visit, Is<model::VolumeLease> auto& value) {
   SKEP_FIELD(writes);
   SKEP_FIELD_AS(expires_at, expires_at_unix_ns);
   visit(OrNone{value.cluster_volume}, SKEP_WIRE(cluster_volume));
+  SKEP_FIELD(lasting);
 }
 
 void fields(auto& visit, Is<model::VolumeStep> auto& value) {

@@ -23,7 +23,7 @@ using model::Task;
 using model::VolumeClaim;
 using model::VolumeLease;
 
-constexpr size_t kPurposeBytesMax = 200;
+constexpr size_t kPurposeBytesMax = 600;  // enough for the names of a volume and a node
 
 // The tasks that mount one of the leased volumes and haven't ended, including those being stopped.
 std::vector<store::Row<Task>> tasks_under_lease(const store::View& view, const VolumeLease& lease) {
@@ -73,6 +73,7 @@ Status place_lease(const store::View& view, VolumeLease& lease) {
 Status check_new_lease(const store::View& view, const VolumeLease& lease) {
   Status free;
   view.each<VolumeLease>([&](const store::Row<VolumeLease>& other) {
+    if (other->lasting) return;
     const auto both = std::ranges::find_first_of(lease.volumes, other->volumes);
     if (both != lease.volumes.end() && (other->node == lease.node || lease.cluster_volume))
       free = fail(ErrorKind::conflict, "volume " + *both + " is leased for " + other->purpose);
@@ -85,6 +86,17 @@ Status check_new_lease(const store::View& view, const VolumeLease& lease) {
     }
   }
   return free;
+}
+
+model::VolumeLeaseId add_lasting_lease(store::Draft& draft, VolumeLease lease,
+                                       model::IdSource& ids) {
+  const store::Row<VolumeLease> same = draft.first<VolumeLease>([&](const VolumeLease& other) {
+    return other.lasting && other.purpose == lease.purpose && other.volumes == lease.volumes;
+  });
+  if (same) return same->id;
+  lease.id = {ids.next()};
+  draft.put(lease);
+  return lease.id;
 }
 
 tl::unexpected<Error> lease_has_expired() {
@@ -226,6 +238,7 @@ class VolumeLeases final : public Module {
     std::vector<store::Row<VolumeLease>> leases;
     draft.each<VolumeLease>([&](const store::Row<VolumeLease>& lease) { leases.push_back(lease); });
     for (const store::Row<VolumeLease>& lease : leases) {
+      if (lease->lasting) continue;
       if (lease->expires_at <= now) {
         draft.erase(lease->id);
         continue;
@@ -258,10 +271,11 @@ Result<model::VolumeLeaseId> lease_volumes(store::Draft& draft, VolumeLease leas
     if (!known) return lease_has_expired();
     lease = *known;
   } else {
-    if (lease.volumes.empty() || lease.volumes.size() > model::kMountsMax)
+    if (lease.volumes.empty() || (!lease.lasting && lease.volumes.size() > model::kMountsMax))
       return fail(ErrorKind::invalid, "a lease names 1 to 256 volumes");
     for (const std::string& name : lease.volumes) SKEP_TRY(model::validate_volume_name(name));
     lease.purpose = model::printable(lease.purpose.substr(0, kPurposeBytesMax));
+    if (lease.lasting) return add_lasting_lease(draft, std::move(lease), ids);
     if (!lease.node) SKEP_TRY(place_lease(draft, lease));
     SKEP_TRY(check_new_lease(draft, lease));
     lease.id = {ids.next()};

@@ -21,6 +21,8 @@ inline constexpr model::Nanoseconds kVolumeLeaseDuration = std::chrono::seconds(
 // that volume is chosen. Errors: invalid; not_found, also if the lease has expired; conflict if the
 // volume is already reserved, or if the lease is for writing and a task uses the volume;
 // unavailable if no node can attach the volume.
+//
+// A lasting lease conflicts with none. If an equal one exists, its id is returned.
 Result<model::VolumeLeaseId> lease_volumes(store::Draft& draft, model::VolumeLease lease,
                                            model::IdSource& ids, model::WallTime now);
 

@@ -1,4 +1,4 @@
-// The endpoint with which `skep backup restore` adds a snapshot's objects to the running cluster.
+// The endpoints with which `skep backup restore` adds a snapshot's objects to the running cluster.
 //
 //   POST /skep/v1/snapshot/merge   takes the line below, then a plain snapshot
 //        {"Stack", "Volume", "Substitutes": {OLD: NEW}, "AllowEmpty", "Volumes": [..], "Filled"}
@@ -8,6 +8,9 @@
 //         "Services", "Notes", "LeftOut"}
 // Without "Filled", nothing is changed. The client fills the volumes, posts the images' blobs, and
 // repeats the request with the "Targets" as "Filled". That creates the objects.
+//
+//   POST /skep/v1/backups/restores   marks the restore {"Options", "Volumes": [NAME]} as unfinished
+//   GET  /skep/v1/backups/restores   lists those, each with the "ID" of its lasting volume lease
 // SPDX-License-Identifier: Apache-2.0
 #include <nlohmann/json.hpp>
 
@@ -24,6 +27,7 @@ namespace skep::api {
 namespace {
 
 constexpr uint64_t kMergeBytesMax = uint64_t{4} << 30;  // as for /snapshot/restore
+constexpr uint64_t kRestoreMarkBytesMax = 512 << 10;    // it becomes one row
 
 Result<planner::RestoreWish> parse_restore_wish(const nlohmann::json& head) try {
   planner::RestoreWish wish{head.value("Stack", ""), head.value("Volume", ""),
@@ -137,9 +141,42 @@ Answer merge_snapshot(Context& context, const Request& request, Exchange& exchan
   co_return Response::json(json_text(merge.answer));
 }
 
+Result<model::VolumeLease> parse_restore_mark(const nlohmann::json& body) try {
+  return model::VolumeLease{.volumes = body.at("Volumes").get<std::vector<std::string>>(),
+                            .purpose = body.at("Options").get<std::string>(),
+                            .lasting = true};
+} catch (const nlohmann::json::exception& wrong) {
+  return fail(ErrorKind::invalid, std::string("can't read the request: ") + wrong.what());
+}
+
+Answer mark_restore(Context& context, const Request& request, Exchange&) {
+  SKEP_CO_TRY(need_store(context));
+  manager::LeaseVolumes write;
+  SKEP_CO_TRY_ASSIGN(write.lease, parse_restore_mark(parse_json(request.body)));
+  SKEP_CO_TRY(co_await context.control.write(write));
+  co_return Response::empty(204);
+}
+
+Result<List> select_restores(const store::View& store, const Request&) {
+  std::vector<model::VolumeLease> marks;
+  store.each<model::VolumeLease>([&](const store::Row<model::VolumeLease>& lease) {
+    if (lease->lasting) marks.push_back(*lease);
+  });
+  return list_of(std::move(marks), [](const model::VolumeLease& mark) {
+    return json_text(nlohmann::json{
+        {"ID", mark.id.str()}, {"Options", mark.purpose}, {"Volumes", mark.volumes}});
+  });
+}
+
 }  // namespace
 
-const Routes kRestoreRoutes = {{"POST", "/skep/v1/snapshot/merge", &merge_snapshot, Role::admin,
-                                Fresh::required, kMergeBytesMax}};
+const Routes kRestoreRoutes = {
+    {"POST", "/skep/v1/snapshot/merge", &merge_snapshot, Role::admin, Fresh::required,
+     kMergeBytesMax},
+    {"POST", "/skep/v1/backups/restores", &mark_restore, Role::admin, Fresh::no,
+     kRestoreMarkBytesMax},
+    {"GET", "/skep/v1/backups/restores", &list_route<select_restores>, Role::admin,
+     Fresh::required},
+};
 
 }  // namespace skep::api

@@ -176,8 +176,8 @@ TEST_CASE("a cluster volume and a hold round-trip, and an unknown state is refus
                              "7"};
   survives<proto::ClusterVolume>(volume);
   sample_is_full<proto::ClusterVolume>(volume);
-  const VolumeLease hold{{{1, 2}}, volume.meta, {"data"}, {{3, 4}}, "a move",
-                         true,     true,        {9},      volume.id};
+  const VolumeLease hold{{{1, 2}}, volume.meta, {"data"}, {{3, 4}},  "a move",
+                         true,     true,        {9},      volume.id, true};
   survives<proto::VolumeLease>(hold);
   sample_is_full<proto::VolumeLease>(hold);
   proto::ClusterVolume message;

@@ -144,6 +144,30 @@ TEST_CASE_METHOD(BackupWorld, "a task waits for a lease on the volume that its i
   CHECK(running(start(wanted)) == 0);
 }
 
+TEST_CASE_METHOD(BackupWorld, "an unfinished restore outlasts its job and its leader") {
+  model::ServiceSpec wanted = database("pause");
+  std::string name = "data";
+  SECTION("a plain name") {}
+  SECTION("a name that depends on the node") {
+    wanted.task.container.mounts[0].source = "data-{{.Node.ID}}";
+    name = "data-" + node(0).str();
+  }
+  REQUIRE(set_availability(1, model::NodeAvailability::pause));
+  const model::ServiceId id = start(wanted);
+  const model::VolumeLeaseId mark = lease({.volumes = {name, "wal"}, .lasting = true});
+  CHECK(lease({.volumes = {name, "wal"}, .lasting = true}) == mark);
+  lease({.volumes = {name}, .node = node(0), .stops_users = true, .writes = true});
+  settle();
+  forget_and_replan();
+  settle();
+  CHECK(running(id) == 0);
+  CHECK(running(start("web", 1)) == 1);
+  CHECK(problems() == "a restore is unfinished;");
+  REQUIRE(ask(planner::end_volume_lease, mark, model::NodeId()));
+  settle();
+  CHECK(running(id) == 1);
+}
+
 TEST_CASE("a retention that could keep no backup is refused") {
   for (const char* keep : {"", "daily", "daily=0", "daily=-1", "tag=1", "last=1,", "=1"})
     CHECK_FALSE(backup::validate({.location = "/backups", .keep = keep}));
