@@ -428,14 +428,14 @@ Result<Json> survey_volumes(const Daemon& daemon) {
                  {"Ready", text_at(row, "/Status/State") == "ready"}};
     if (const Status asked = add_labelled_volumes(daemon, node, volumes); !asked)
       node["Error"] = asked.error().message;
-    // A global service may never have run on this node. If the node is silent, its last copies stay.
+    // A volume without replicas need not exist. If the node is silent, its last copies stay.
     const auto is_absent = [&](const Json& one) {
       if (text_at(one, "/Node") != text_at(node, "/ID") || text_at(one, "/Kind") != "local" ||
           value_at(one, "/Replicas") != Json::array())
         return false;
       if (node.contains("Error")) return true;
       const auto site = volume_on(daemon, text_at(node, "/ID"), text_at(one, "/Name"));
-      return site && !site->exists();
+      return site && (!site->exists() || site->kind == VolumeSite::Kind::spare);
     };
     volumes.erase(std::remove_if(volumes.begin(), volumes.end(), is_absent), volumes.end());
     nodes.push_back(std::move(node));

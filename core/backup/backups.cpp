@@ -35,16 +35,32 @@ bool asks_for_backup(const model::ServiceSpec& spec) {
   return label != spec.labels.end() && label->second != "off";
 }
 
+// How a service relates to its volumes on a node. Unless that is `current`, only local volumes
+// count. Their targets have no replicas, and need not exist.
+enum class Use : uint8_t {
+  current,  // a replica has them, or waits for them
+  idle,     // a global service would run there, but the node is drained, for example
+  former,   // the service may have run there, before a constraint or its scale was changed
+};
+
 // Adds the data of `task`, whose service now has `spec`. If `only` is given, adds only that volume.
 void add_targets(Targets& all, const store::View& view, const model::Task& task,
-                 const model::ServiceSpec& spec, const std::string& only = "") {
-  const bool is_idle = task.slot.node && !task.id;  // see add_idle_targets()
+                 const model::ServiceSpec& spec, const std::string& only = "",
+                 Use use = Use::current) {
+  const bool is_idle = use != Use::current;
   const auto add = [&](const std::string& name, bool may_be_local, std::string label) {
     if (name.empty() || (!only.empty() && name != only)) return;
     if (label.empty()) label = model::label_value(spec.labels, model::kBackupLabel);
     const bool of_cluster = store::volume_named(view, name) != nullptr;
     const bool is_local = may_be_local && !of_cluster && task.node;
     if (is_idle && (!is_local || model::names_a_bind(name))) return;
+    if (use == Use::former) {
+      // On that node, the name may mean somebody else's volume.
+      const auto known = all.find({name, task.node});
+      if (label.empty() || label == "off" ||
+          (known != all.end() && !known->second.replicas.empty()))
+        return;
+    }
     Target& target = all[{name, is_local ? task.node : model::NodeId()}];
     target.name = name;
     target.is_local = is_local;
@@ -84,13 +100,16 @@ void add_targets(Targets& all, const store::View& view, const model::Task& task,
   }
 }
 
-// Adds the local volumes that a global service may have on nodes where it has no task now, such as
-// drained ones. No claim records them. These targets have no replicas, and need not exist.
+// Adds the local volumes that no claim records, and that `service` may have on nodes where it has no
+// task now. Those are a global service's or job's, and those that are named after their node.
 void add_idle_targets(Targets& all, const store::View& view, const model::Service& service) {
   const store::Row<model::ServiceSpec> spec = view.spec_of(service);
   model::Task idle;
   idle.service = service.id;
   idle.service_name = service.name;
+  const bool is_global = std::holds_alternative<model::Global>(spec->mode);
+  const bool is_pinned = is_global || std::holds_alternative<model::GlobalJob>(spec->mode);
+  if (!is_pinned && !model::has_volume_named_by_node(idle, *spec)) return;
   std::set<model::NodeId> busy;
   view.each_task_of_service(service.id, [&](const store::Row<model::Task>& task) {
     if (task->wanted()) busy.insert(task->node);
@@ -99,8 +118,28 @@ void add_idle_targets(Targets& all, const store::View& view, const model::Servic
   view.each_node([&](const store::Row<model::Node>& node) {
     if (busy.contains(node->id) || node->has_left()) return;
     idle.node = idle.slot.node = node->id;
-    if (model::satisfies_constraints(*node, spec->task)) add_targets(all, view, idle, *spec);
+    const Use use =
+        is_global && model::satisfies_constraints(*node, spec->task) ? Use::idle : Use::former;
+    if (is_pinned) return add_targets(all, view, idle, *spec, "", use);
+    for (const model::Mount& mount : spec->task.container.mounts) {
+      const std::string name = model::mount_text(mount.source, idle, *spec, node.get());
+      if (!name.empty() && model::mount_text(mount.source, idle, *spec, nullptr).empty())
+        add_targets(all, view, idle, *spec, name, use);
+    }
   });
+}
+
+// Adds the volume that `claim` records. Requires: its service exists.
+void add_claimed_target(Targets& all, const store::View& view, const model::VolumeClaim& claim,
+                        Use use) {
+  const store::Row<model::Service> service = view.service_by_name(claim.service);
+  model::Task task;
+  task.service = service->id;
+  task.service_name = service->name;
+  task.slot.number = claim.slot;
+  task.node = claim.node;
+  task.status.anonymous_volumes = {claim.volume};
+  add_targets(all, view, task, *view.spec_of(*service), claim.volume, use);
 }
 
 }  // namespace
@@ -119,7 +158,6 @@ std::vector<Target> targets(const store::View& view) {
       used.insert(task->slot.number);
       if (task->node) add_targets(all, view, *task, *spec);
     });
-    if (std::holds_alternative<model::Global>(spec->mode)) add_idle_targets(all, view, *service);
     for (const model::Mount& mount : spec->task.container.mounts) {
       const bool is_shared = mount.type == model::MountType::volume && !mount.source.empty() &&
                              !model::may_be_local(mount);
@@ -128,19 +166,17 @@ std::vector<Target> targets(const store::View& view) {
     }
   });
   // The claims have the data of replicas that wait for their node, and of services without tasks.
+  std::vector<store::Row<model::VolumeClaim>> scaled_away;
   view.each<model::VolumeClaim>([&](const store::Row<model::VolumeClaim>& claim) {
     const auto used = slots.find(claim->service);
     if (used == slots.end() || !claim->node) return;
-    if (!used->second.empty() && !used->second.contains(claim->slot)) return;
-    const store::Row<model::Service> service = view.service_by_name(claim->service);
-    model::Task task;
-    task.service = service->id;
-    task.service_name = service->name;
-    task.slot.number = claim->slot;
-    task.node = claim->node;
-    task.status.anonymous_volumes = {claim->volume};
-    add_targets(all, view, task, *view.spec_of(*service), claim->volume);
+    if (used->second.empty() || used->second.contains(claim->slot))
+      return add_claimed_target(all, view, *claim, Use::current);
+    const store::Row<model::Node> node = view.node(claim->node);
+    if (node && !node->has_left()) scaled_away.push_back(claim);
   });
+  for (const auto& claim : scaled_away) add_claimed_target(all, view, *claim, Use::former);
+  for (const auto& one : slots) add_idle_targets(all, view, *view.service_by_name(one.first));
   // A share that was created by hand looks local in a mount, but has no claim.
   for (const auto& [service, used] : slots) {
     const store::Row<model::ServiceSpec> spec = view.spec_of(*view.service_by_name(service));

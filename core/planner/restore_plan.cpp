@@ -221,8 +221,8 @@ class RestorePlanner {
     return true;
   }
 
-  // Whether `volume` is a global service's, and `node` takes another copy of it: its own, or else
-  // the one that the user has chosen.
+  // Whether `volume` is a global service's or a leftover, and `node` takes another copy of it: a
+  // replica's, its own, the one that the user has chosen, or one that was in use.
   bool is_surplus(const SavedVolume& volume, const Node& node) const {
     const auto is_global = [&](const SavedVolume& one) {
       return !one.services.empty() &&
@@ -233,14 +233,18 @@ class RestorePlanner {
              });
     };
     const auto rank = [&](const SavedVolume& one) {
-      return std::tuple(one.node != node.id, one.hostname != host(node),
-                        !wish_.substitutes.contains(one.hostname), one.hostname);
+      return std::tuple(is_global(one) || one.is_leftover, one.node != node.id,
+                        one.hostname != host(node), !wish_.substitutes.contains(one.hostname),
+                        one.is_leftover, one.hostname);
     };
-    return is_global(volume) && std::ranges::any_of(wish_.volumes, [&](const SavedVolume& other) {
-             return other.name == volume.name && rank(other) < rank(volume) && is_wanted(other) &&
-                    is_global(other) && substitutes_.contains(other.hostname) &&
-                    substitutes_.at(other.hostname)->id == node.id;
-           });
+    return std::ranges::any_of(wish_.volumes, [&](const SavedVolume& other) {
+      return other.name == volume.name &&
+             (volume.is_leftover ||
+              (is_global(volume) && (is_global(other) || other.is_leftover))) &&
+             rank(other) < rank(volume) && is_wanted(other) &&
+             substitutes_.contains(other.hostname) &&
+             substitutes_.at(other.hostname)->id == node.id;
+    });
   }
 
   Status add_volume(size_t index) {
@@ -253,7 +257,14 @@ class RestorePlanner {
       if (data.volume == volume.name && copy_of(data) == index && !view_.get(place.id))
         place = current(data);
     }
-    SKEP_TRY_ASSIGN(const store::Row<Node> node, node_for(place));
+    const Result<store::Row<Node>> found = node_for(place);
+    if (!found && volume.is_leftover) {  // no service needs it, so it must not hold up the others
+      plan_.volumes.erase(index);
+      leave_out(found.error().message);
+      return {};
+    }
+    if (!found) return fail(found.error());
+    const store::Row<Node> node = *found;
     if (is_surplus(volume, *node)) {
       plan_.volumes.erase(index);
       leave_out(
@@ -340,7 +351,9 @@ class RestorePlanner {
     for (const VolumeClaim& data : data_) {
       if (data.service != spec.name) continue;
       const std::optional<size_t> index = copy_of(data);
-      if (!index && replicated && data.slot > std::max<uint64_t>(replicated->replicas, 1)) continue;
+      const bool is_scaled_away =
+          replicated && data.slot > std::max<uint64_t>(replicated->replicas, 1);
+      if (is_scaled_away && (!index || !plan_.volumes.contains(*index))) continue;
       SKEP_TRY_ASSIGN(store::Row<Node> node, node_for(current(data)));
       if (index) {
         SKEP_TRY(add_volume(*index));
@@ -358,7 +371,7 @@ class RestorePlanner {
             "{} has no backup, so service {} starts with what {} has there, if anything",
             data.volume, spec.name, host(*node)));
       }
-      if (data.id && !fits(*node, spec) &&
+      if (data.id && !is_scaled_away && !fits(*node, spec) &&
           view_.first<Node>([&](const Node& other) { return fits(other, spec); })) {
         return fmt::format(
             "its constraints rule out {}, which gets {}; change that node, or add "

@@ -22,6 +22,7 @@ struct SavedVolume {
   model::NodeId node{};  // where it was; none for a cluster volume
   std::string hostname{};
   std::vector<std::string> services{};  // the names of those that mounted it
+  bool is_leftover = false;             // a local volume of services that no longer ran on its node
 };
 
 // What the user asks for. With neither `stack` nor `volume`, that is everything.

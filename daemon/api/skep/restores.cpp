@@ -38,6 +38,8 @@ Result<planner::RestoreWish> parse_restore_wish(const nlohmann::json& head) try 
                             model::NodeId::parse(one.value("Node", "")).value_or(model::NodeId()),
                             one.value("Hostname", ""),
                             one.value("Services", std::vector<std::string>())});
+    wish.volumes.back().is_leftover =
+        one.value("Kind", "") == "local" && one.contains("Replicas") && one.at("Replicas").empty();
   }
   return wish;
 } catch (const nlohmann::json::exception& wrong) {

@@ -168,6 +168,39 @@ TEST_CASE_METHOD(BackupWorld, "an unfinished restore outlasts its job and its le
   CHECK(running(id) == 1);
 }
 
+TEST_CASE_METHOD(BackupWorld, "a backup covers a volume on a node that its service has left") {
+  model::ServiceSpec wanted = database("pause", 2);
+  model::ServiceId id;
+  SECTION("because of a constraint") {
+    wanted.mode = model::Global();
+    id = start(wanted);
+    wanted.task.placement.emplace().constraints = {"node.hostname==node1"};
+  }
+  SECTION("because it was scaled down") {
+    wanted.task.container.mounts[0].source =
+        GENERATE(as<std::string>(), "data", "data-{{.Node.ID}}");
+    id = start(wanted);
+    wanted.mode = model::Replicated{1};
+  }
+  REQUIRE(update(id, wanted));
+  settle();
+  const std::vector<backup::Target> found = backup::targets(store());
+  REQUIRE(found.size() == 2);
+  CHECK(found[0].replicas.size() + found[1].replicas.size() == 1);
+  CHECK(found[0].method + found[1].method == "pausepause");
+}
+
+TEST_CASE_METHOD(BackupWorld, "a global service's label spares another's volume of the same name") {
+  model::ServiceSpec each = database("stop"), other = database("live");
+  each.mode = model::Global();
+  each.task.placement.emplace().constraints = {"node.hostname==node1"};
+  other.name = "other";
+  other.task.placement.emplace().constraints = {"node.hostname==node2"};
+  start(each);
+  start(other);
+  CHECK(backup::targets(store()).at(1).method == "live");
+}
+
 TEST_CASE("a retention that could keep no backup is refused") {
   for (const char* keep : {"", "daily", "daily=0", "daily=-1", "tag=1", "last=1,", "=1"})
     CHECK_FALSE(backup::validate({.location = "/backups", .keep = keep}));

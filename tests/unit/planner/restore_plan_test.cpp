@@ -108,6 +108,16 @@ TEST_CASE_METHOD(TwoClusters, "a restore onto fewer nodes leaves out a global se
   CHECK_THAT(made.left_out[0], Catch::StartsWith("volume own of node1: node2 takes another"));
 }
 
+TEST_CASE_METHOD(TwoClusters, "a leftover volume gives way to the one that a replica uses") {
+  run("db", {"data"});
+  wish.volumes.push_back({"data", old.node(0), "node1", {"db"}, /*is_leftover=*/true});
+  wish.substitutes = {{"node1", "new1"}, {"node2", "new1"}};
+  const planner::RestorePlan made = plan(fresh).value();
+  CHECK(made.stacks.size() == 1);
+  CHECK(made.volumes.contains(0));
+  CHECK_THAT(made.left_out.at(0), Catch::StartsWith("volume data of node1: new1 takes another"));
+}
+
 TEST_CASE_METHOD(TwoClusters, "a restore never puts two volumes of one name on one node") {
   wish.volumes = {{"data", old.node(0), "node1"}, {"data", old.node(1), "node2"}};
   CHECK(plan(fresh).value().volumes.size() == 2);
