@@ -11,6 +11,7 @@
 #include <map>
 #include <nlohmann/json.hpp>
 #include <set>
+#include <thread>
 
 #include "cli/backup/job.hpp"
 #include "cli/client/framed_stream.hpp"
@@ -29,6 +30,8 @@ namespace skep::cli {
 namespace {
 
 constexpr std::chrono::hours kBackupCommandTimeMax{1};
+// How long a command waits for its task to start, as during an update.
+constexpr std::chrono::minutes kTaskStartWaitMax{2};
 // For all volumes of one node, so that a faulty node can't keep a backup from ending.
 constexpr std::chrono::hours kNodeCopyTimeMax{12};
 constexpr size_t kCommandOutputBytes = 200;   // of its end, for the user
@@ -220,18 +223,44 @@ class BackupRun {
                         " is complete, but old ones weren't deleted: " + pruned.error().message;
   }
 
+  // Points the volume's commands at its present tasks, because the survey may be hours old. Waits a
+  // while for those tasks to start.
+  Status await_tasks(Json& volume) {
+    const auto is_ours = [&](const Json& one) { return is_same_volume(volume, one); };
+    for (;; std::this_thread::sleep_for(std::chrono::seconds(1))) {
+      SKEP_TRY_ASSIGN(const Json targets, job_.daemon.get(kBackupsPath + "/volumes"));
+      const auto target = std::find_if(targets.begin(), targets.end(), is_ours);
+      if (target == targets.end() || !target->contains("Commands")) return {};
+      volume["Commands"] = array_at(*target, "/Commands");
+      if (!flag_at(*target, "/Starting")) return {};
+      const auto limit =
+          start_limits_.try_emplace(compact(volume["Replicas"]), deadline_after(kTaskStartWaitMax));
+      if (Deadline::clock::now() >= limit.first->second) return {};
+      job_progress(text_at(volume, "/Name") + ": waiting for its task to start");
+    }
+  }
+
+  Status run_commands(Json& volume) {
+    volume.erase("Starting");
+    SKEP_TRY(await_tasks(volume));
+    for (const Json& one : array_at(volume, "/Commands")) {
+      job_progress(text_at(volume, "/Name") + ": running its command");
+      const auto [ran, is_new] = commands_.try_emplace(compact(one));
+      if (is_new)
+        ran->second = run_in_task(job_.daemon, text_at(one, "/Task"), text_at(one, "/Command"));
+      if (!ran->second) return ran->second;
+    }
+    return {};
+  }
+
   // Saves the volumes, and completes their entries. Call release_holds() afterwards.
   Status save_group(std::vector<Json>& group) {
     SKEP_TRY_ASSIGN(const Json restores, job_.daemon.get(kRestoresPath));
     for (const Json& volume : group) SKEP_TRY(check_not_restoring(restores, volume));
-    for (const Json& volume : group) {
-      for (const Json& one : array_at(volume, "/Commands")) {
-        job_progress(text_at(volume, "/Name") + ": running its command");
-        const auto [ran, is_new] = commands_.try_emplace(compact(one));
-        if (is_new)
-          ran->second = run_in_task(job_.daemon, text_at(one, "/Task"), text_at(one, "/Command"));
-        if (!ran->second) return ran->second;
-      }
+    for (Json& volume : group) {
+      if (!volume.contains("Commands")) continue;
+      // An update may stop a task during its command. Only new tasks get the second try.
+      if (!run_commands(volume)) SKEP_TRY(run_commands(volume));
     }
     // If the repository is locked, wait for it while the containers still run.
     if (group.size() > 1) SKEP_TRY(job_.restic.run({"cat", "config"}));
@@ -410,6 +439,7 @@ class BackupRun {
   std::vector<VolumeSite> paused_;          // with leases_, the holds of the present group
   std::vector<VolumeLease> leases_;
   std::map<std::string, model::Nanoseconds> time_by_node_;
+  std::map<std::string, Deadline> start_limits_;  // by the replicas that await_tasks() waits for
   Strings failures_;
   Json previous_;  // the last backup.json, from its first use
 };

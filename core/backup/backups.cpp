@@ -73,6 +73,7 @@ void add_targets(Targets& all, const store::View& view, const model::Task& task,
     if (!label.starts_with(model::kBackupCommandPrefix)) return ask_for(target, label);
     ask_for(target, "live");
     if (!task.id || task.ended()) return;
+    target.is_starting |= task.status.state < model::TaskState::running;
     // The role deploy may have written the command, and mustn't reach an older task's privileges.
     if (model::host_access(*view.spec_of(task)).empty() || !model::host_access(spec).empty())
       target.commands[task.id] = label.substr(model::kBackupCommandPrefix.size());

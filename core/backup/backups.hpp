@@ -25,6 +25,7 @@ struct Target {
   std::set<std::string> services{};
   std::set<std::string> replicas{};  // that mount it, as SERVICE.SLOT.NODE
   std::string stack{};
+  bool is_starting = false;  // one of the tasks in `commands` doesn't run yet
 };
 
 // Lists the targets by name. Reads all services, the tasks of those with data, and all volumes.

@@ -270,6 +270,7 @@ Result<List> select_backup_targets(const store::View& store, const Request&) {
                           {"Method", target.method}};
     for (const auto& [task, command] : target.commands)
       row["Commands"].push_back({{"Task", task.str()}, {"Command", command}});
+    if (target.is_starting) row["Starting"] = true;
     return json_text(row);
   });
 }
