@@ -48,6 +48,15 @@ bool lacks_node(const Json& volume) {
   return text_at(volume, "/Kind") == "shared" && text_at(volume, "/Node").empty();
 }
 
+// Returns the entry that reads `volume`, which lacks a node, at `site`.
+Json entry_at(Json volume, const VolumeSite& site) {
+  for (const char* key : {"Readers", "Declared"}) volume.erase(key);
+  if (site.kind == VolumeSite::Kind::local) volume["Kind"] = "local";
+  volume["Node"] = site.node;
+  volume["Hostname"] = site.hostname;
+  return volume;
+}
+
 std::string volume_title(const Json& volume) {
   const std::string hostname = text_at(volume, "/Hostname");
   return "volume " + text_at(volume, "/Name") + (hostname.empty() ? "" : " of " + hostname);
@@ -171,12 +180,8 @@ class BackupRun {
         labelled.insert(text_at(volume, "/Name"));
     }
     for (std::vector<Json>& group : volume_groups(array_at(survey, "/Volumes"))) {
-      if (lacks_node(group[0])) SKEP_TRY(use_previous_node(group[0]));
-      if (lacks_node(group[0])) {
-        job_says("WARNING: " + volume_title(group[0]) + " isn't saved until a task mounts it.");
-        continue;
-      }
-      const Status saved = save_group(group);
+      const Status saved = lacks_node(group[0]) ? save_unmounted(group, array_at(survey, "/Nodes"))
+                                                : save_group(group);
       const Status released = release_holds();
       for (const Json& volume : group) {
         if (saved && released) {
@@ -358,15 +363,69 @@ class BackupRun {
     return {};
   }
 
-  // Chooses the node on which the previous backup has read `volume`, if it has.
-  Status use_previous_node(Json& volume) {
+  // Returns the node on which the previous backup has read the share `volume`, or "".
+  Result<std::string> previous_reader(const Json& volume) {
     SKEP_TRY(read_previous());
     for (const Json& old : array_at(previous_, "/Volumes")) {
-      if (!is_same_volume(volume, old) || text_at(old, "/Kind") != "shared") continue;
-      volume["Node"] = text_at(old, "/Node");
-      volume["Hostname"] = text_at(old, "/Hostname");
+      if (is_same_volume(volume, old) && text_at(old, "/Kind") == "shared")
+        return text_at(old, "/Node");
     }
-    return {};
+    return std::string();
+  }
+
+  // Like save_group(), for one volume for which the managers know no node. Replaces it in `group` by
+  // what the `nodes` have under its name: one share, any number of local volumes, or nothing yet.
+  Status save_unmounted(std::vector<Json>& group, const Json& nodes) {
+    const Json volume = group[0];
+    const std::string name = text_at(volume, "/Name");
+    Strings readers = array_at(volume, "/Readers").get<Strings>();
+    SKEP_TRY_ASSIGN(const std::string previous, previous_reader(volume));
+    for (const Json& node : nodes) {
+      if (text_at(node, "/ID") != previous) continue;
+      std::erase(readers, previous);
+      readers.insert(readers.begin(), previous);
+    }
+    std::vector<Json> found;
+    for (const std::string& node : readers) {
+      SKEP_TRY_ASSIGN(const VolumeSite site, volume_on(job_.daemon, node, name));
+      if (site.kind == VolumeSite::Kind::local) found.push_back(entry_at(volume, site));
+      if (site.kind != VolumeSite::Kind::shared) continue;
+      found.assign(1, entry_at(volume, site));
+      break;
+    }
+    if (found.empty() && (volume.contains("Declared") || !previous.empty()))
+      return save_absent_share(group);
+    if (found.empty())
+      job_says("Nothing to save of volume " + name + ": no ready node has it yet.");
+    group = std::move(found);
+    return save_group(group);
+  }
+
+  // Saves a share that no node has, by creating it on one for the time of the copy.
+  Status save_absent_share(std::vector<Json>& group) {
+    const Json readers = array_at(group[0], "/Readers");
+    const std::string name = text_at(group[0], "/Name");
+    Json settings = value_at(group[0], "/Declared");
+    // A plugin might create new storage, whose empty copy would then displace the good ones.
+    if (readers.empty() || settings.is_null() ||
+        model::volume_driver_name(text_at(settings, "/Driver")) != model::kLocalVolumeDriver) {
+      return fail(ErrorKind::not_found,
+                  "no ready node that may run its service has it; run `skep volume create` on one, "
+                  "or label the service skep.backup=off");
+    }
+    SKEP_TRY_ASSIGN(const VolumeSite site,
+                    volume_on(job_.daemon, text_at(readers.front(), ""), name));
+    if (site.exists())
+      return fail(ErrorKind::conflict, site.hostname + " has another volume of that name");
+    settings["Name"] = name;
+    SKEP_TRY(site.daemon.post("/volumes/create", settings));
+    group[0] = entry_at(group[0], site);
+    Status saved = save_group(group);
+    // This deletes no data of a share. A conflict means that a task has mounted it meanwhile.
+    const Result<Json> removed = site.daemon.del("/volumes/" + url_escape(name));
+    if (!removed && removed.error().kind != ErrorKind::conflict)
+      job_says("WARNING: " + removed.error().message);
+    return saved;
   }
 
   // Takes over the previous backup's entries that are `wanted`, unless this backup has newer ones.

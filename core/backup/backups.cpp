@@ -17,6 +17,7 @@ namespace skep::backup {
 namespace {
 
 constexpr std::chrono::hours kOverdueAfter{1};
+constexpr size_t kReadersMax = 100;  // a backup asks them one by one
 
 // By name and, for a local volume, by node.
 using Targets = std::map<std::pair<std::string, model::NodeId>, Target>;
@@ -130,6 +131,31 @@ void add_idle_targets(Targets& all, const store::View& view, const model::Servic
   });
 }
 
+// Adds the shares and cluster volumes of `service`, which can be read without a task. Of the names
+// that depend on the slot, only the first replica's is known.
+void add_shared_targets(Targets& all, const store::View& view, const model::Service& service) {
+  const store::Row<model::ServiceSpec> spec = view.spec_of(service);
+  model::Task first;
+  first.service = service.id;
+  first.service_name = service.name;
+  first.slot.number = service.job ? 0 : 1;
+  const auto expand = [&](const std::string& text) {
+    return model::mount_text(text, first, *spec, nullptr);
+  };
+  const bool has_slots = !std::holds_alternative<model::Global>(spec->mode) &&
+                         !std::holds_alternative<model::GlobalJob>(spec->mode);
+  for (const model::Mount& mount : spec->task.container.mounts) {
+    const std::string name = has_slots ? expand(mount.source) : mount.source;
+    const bool is_shared = mount.type == model::MountType::volume && !model::may_be_local(mount);
+    if (name.empty() || (!is_shared && !store::volume_named(view, name))) continue;
+    add_targets(all, view, first, *spec, name);
+    const auto added = all.find({name, model::NodeId()});
+    if (!is_shared || added == all.end()) continue;
+    added->second.driver = mount.volume->driver;
+    for (auto& option : added->second.driver->options) option.second = expand(option.second);
+  }
+}
+
 // Adds the volume that `claim` records. Requires: its service exists.
 void add_claimed_target(Targets& all, const store::View& view, const model::VolumeClaim& claim,
                         Use use) {
@@ -159,12 +185,7 @@ std::vector<Target> targets(const store::View& view) {
       used.insert(task->slot.number);
       if (task->node) add_targets(all, view, *task, *spec);
     });
-    for (const model::Mount& mount : spec->task.container.mounts) {
-      const bool is_shared = mount.type == model::MountType::volume && !mount.source.empty() &&
-                             !model::may_be_local(mount);
-      if (is_shared || store::volume_named(view, mount.source))  // it needs no task
-        add_targets(all, view, model::Task(), *spec, mount.source);
-    }
+    add_shared_targets(all, view, *service);
   });
   // The claims have the data of replicas that wait for their node, and of services without tasks.
   std::vector<store::Row<model::VolumeClaim>> scaled_away;
@@ -197,6 +218,19 @@ std::vector<Target> targets(const store::View& view) {
   std::vector<Target> list;
   for (auto& one : all) list.push_back(std::move(one.second));
   return list;
+}
+
+std::vector<store::Row<model::Node>> readers_of(const store::View& view, const Target& target) {
+  std::vector<store::Row<model::Node>> nodes;
+  view.each_node([&](const store::Row<model::Node>& node) {
+    const auto may_run = [&](const std::string& name) {
+      return model::satisfies_constraints(*node, view.spec_of(*view.service_by_name(name))->task);
+    };
+    if (node->is_ready() && std::ranges::any_of(target.services, may_run)) nodes.push_back(node);
+  });
+  std::ranges::stable_sort(nodes, {}, [](const auto& node) { return node->spec.availability; });
+  nodes.resize(std::min(nodes.size(), kReadersMax));
+  return nodes;
 }
 
 std::set<std::string> uncovered(const store::View& view) {

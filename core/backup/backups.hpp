@@ -26,10 +26,16 @@ struct Target {
   std::set<std::string> replicas{};  // that mount it, as SERVICE.SLOT.NODE
   std::string stack{};
   bool is_starting = false;  // one of the tasks in `commands` doesn't run yet
+  std::optional<model::VolumeDriverConfig> driver{};  // of a share, if a mount declares it
+};
 };
 
 // Lists the targets by name. Reads all services, the tasks of those with data, and all volumes.
 std::vector<Target> targets(const store::View& view);
+
+// For a share that no task mounts, lists up to 100 ready nodes that could read it, the active ones
+// first. They meet the constraints of one of its services, so they could get its data anyway.
+std::vector<store::Row<model::Node>> readers_of(const store::View& view, const Target& target);
 
 // The names of the targets that aren't saved although no label says `off`. While backups are off,
 // only those count whose label asks for a backup.

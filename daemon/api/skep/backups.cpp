@@ -271,6 +271,12 @@ Result<List> select_backup_targets(const store::View& store, const Request&) {
     for (const auto& [task, command] : target.commands)
       row["Commands"].push_back({{"Task", task.str()}, {"Command", command}});
     if (target.is_starting) row["Starting"] = true;
+    if (!target.node && job_text(row, "Kind") == "shared") {
+      for (const store::Row<model::Node>& reader : backup::readers_of(store, target))
+        row["Readers"].push_back(reader->id.str());
+      if (target.driver)
+        row["Declared"] = {{"Driver", target.driver->name}, {"DriverOpts", target.driver->options}};
+    }
     return json_text(row);
   });
 }
