@@ -19,6 +19,7 @@ from volume_files import described, ends, fill, new_volume, path_of, serve, star
 pytestmark = [pytest.mark.cluster(3), needs("restic")]
 REPOSITORY = node1.folder / "repository"
 PASSWORD = "correct horse"
+CREATE = "service create --stop-signal KILL --label skep.backup=live"
 RESTIC = ("env", f"RESTIC_PASSWORD={PASSWORD}", "restic", "--no-cache", "-r", REPOSITORY)
 
 
@@ -196,11 +197,10 @@ def test_a_restore_fails_if_a_pinned_image_is_gone():
 def test_volumes_are_still_saved_when_their_tasks_are_gone():
     share = node2.folder / "share"
     share.mkdir()
-    create = "service create --stop-signal KILL --label skep.backup=live"
     node1.skep("node update --availability pause", node1.name)  # it never gets the volume
-    node1.skep(f"{create} --name each --mode global --constraint node.hostname!={node2.name} -d --mount source=own,target=/own",
+    node1.skep(f"{CREATE} --name each --mode global --constraint node.hostname!={node2.name} -d --mount source=own,target=/own",
                BUSYBOX, "sleep", "999")
-    node1.skep(f"{create} --name sharer --constraint node.hostname=={node2.name} --mount source=share,target=/share,"
+    node1.skep(f"{CREATE} --name sharer --constraint node.hostname=={node2.name} --mount source=share,target=/share,"
                f"volume-opt=type=none,volume-opt=o=bind,volume-opt=device={share}", BUSYBOX, "sleep", "999")
     node3.container("each")
     assert "--pause" not in node1.skep("backup run", stderr=subprocess.STDOUT)
@@ -230,14 +230,85 @@ def test_a_replaced_volume_remembers_its_backup():
 
 @pytest.mark.endurance
 @after(test_restic_alone_reads_a_volume_back)
-def test_a_replacement_that_fails_halfway_names_the_way_out():
-    for number in 2, 3:
-        new_volume("twin", number, "--label skep.backup=pause")
-    made = node1.skep("backup run").split()[1]
-    run(*RESTIC, "forget", saved()["twin"])  # the second copy
-    node1.skep("backup restore --volume twin --replace", fails=f"stopped at .* a mix of old and restored .* --backup {made}")
-    for node in node2, node3:
-        node.skep("volume rm twin")
+def test_no_task_starts_after_an_interrupted_restore_until_it_is_repeated_or_abandoned():
+    def change():
+        eventually(lambda: node1.exec("duo.1", "echo new | tee /one/file /two/file"))
+
+    def stays_down():
+        eventually(lambda: node1.skep("service ps --no-trunc duo"), containing("restore of its volumes is unfinished"), within_s=60)
+        assert [(path_of(name, 3) / "file").read_text() for name in ("one", "two")] == ["saved\n", "new\n"]
+        assert "a restore is unfinished" in problems()
+
+    node1.skep(f"{CREATE} --name duo --label com.docker.stack.namespace=duo --constraint node.hostname=={node3.name} "
+               "--mount source=one,target=/one --mount source=two,target=/two", BUSYBOX, "sleep", "999")
+    node1.exec("duo.1", "echo saved | tee /one/file /two/file")
+    restore = "backup restore --stack duo --replace --backup " + node1.skep("backup run").split()[1]
+    good = saved()
+    for fault in lambda client: client.kill(), lambda _: node1.restart():
+        change()
+        client = start(restore)
+        pid = int(eventually(lambda: run("pgrep", "-f", f"^restic .*{good['two']} /two.tar"), every_s=0.02).split()[0])
+        os.kill(pid, signal.SIGSTOP)
+        fault(client)
+        client.communicate()
+        stays_down()
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGKILL)
+        node1.skep("backup run", fails="volume one .* its restore is unfinished")
+        assert saved()["one"] == good["one"]
+        node1.skep(restore)
+        assert node1.exec("duo.1", "cat /one/file /two/file") == "saved\nsaved"
+    change()
+    run(*RESTIC, "unlock")
+    run(*RESTIC, "forget", good["two"])
+    node1.skep(restore, fails="(?s)--abandon.*stopped at volume two")
+    node1.skep("backup restore --volume one --replace --detach")
+    stays_down()
+    assert "one, two" in node1.skep("backup restore --abandon")
+    eventually(lambda: node1.exec("duo.1", "cat /one/file /two/file"), "saved\nnew")
+    node1.skep("service rm duo")
+
+
+@pytest.mark.endurance
+@after(test_restic_alone_reads_a_volume_back)
+def test_a_volume_is_saved_on_a_node_that_a_constraint_rules_out():
+    node1.skep(f"{CREATE} --name narrow --mode global --constraint node.hostname=={node3.name} --mount source=kept,target=/kept",
+               BUSYBOX, "sleep", "999")
+    (path_of("kept", 3) / "file").write_text("kept")
+    node1.skep("service update -d narrow --constraint-add node.labels.absent==1")
+    users_become("kept", 3, [])
+    node1.skep("backup run")
+    node1.skep("service rm narrow")
+    assert saved_file("kept", "file") == "kept"
+
+
+@pytest.mark.endurance
+@after(test_restic_alone_reads_a_volume_back)
+def test_a_share_is_saved_although_no_task_has_mounted_it():
+    share = node2.folder / "unmounted"
+    share.mkdir()
+    (share / "file").write_text("shared")
+    node2.skep(f"volume create -o type=none -o o=bind -o device={share} by-hand")
+    node1.skep(f"{CREATE} --name never --replicas 0 --constraint node.hostname=={node2.name} --mount source=by-hand,target=/a "
+               "--mount source=unborn,target=/b "
+               f"--mount source=declared,target=/c,volume-opt=type=none,volume-opt=o=bind,volume-opt=device={share}", BUSYBOX)
+    node1.skep("backup run")
+    assert saved_file("by-hand", "file") == saved_file("declared", "file") == "shared"
+    assert "declared" not in node2.skep("volume ls -q")
+    node2.skep("volume rm by-hand")
+    node1.skep("backup run", fails="no new copy of volume by-hand: [^;]*; run `skep volume create`[^;]*$")
+    node1.skep("service rm never")
+
+
+@pytest.mark.endurance
+@after(test_restic_alone_reads_a_volume_back)
+def test_a_command_waits_for_the_task_that_an_update_starts():
+    node1.skep("service create --name slow --stop-grace-period 15s --mount source=dumps,target=/dumps",
+               "--label", "skep.backup=exec:echo $AGE >/dumps/file", BUSYBOX, "sleep", "999")
+    node1.skep("service update -d slow --env-add AGE=new --stop-signal KILL")
+    node1.skep("backup run")
+    node1.skep("service rm slow")
+    assert saved_file("dumps", "file") == "new"
 
 
 @pytest.mark.endurance
