@@ -244,6 +244,25 @@ Status finish_restores(const BackupJob& job, const ChosenBackup& backup) {
   return {};
 }
 
+// Stops the tasks that mount the share `site` on other nodes, and adds their leases to `leases`.
+Status lease_on_other_nodes(const Daemon& daemon, VolumeLease::Wish wish, const VolumeSite& site,
+                            std::vector<VolumeLease>& leases) {
+  SKEP_TRY_ASSIGN(const Json targets, daemon.get(kBackupsPath + "/volumes"));
+  std::set<std::string> nodes = {site.node};
+  wish.volumes = {site.name};
+  for (const Json& target : targets) {
+    if (text_at(target, "/Name") != site.name || text_at(target, "/Kind") != "shared") continue;
+    for (const Json& replica : array_at(target, "/Replicas")) {
+      wish.node = model::split(text_at(replica, ""), '.').back();
+      if (!nodes.insert(wish.node).second) continue;
+      SKEP_TRY_ASSIGN(VolumeLease lease, VolumeLease::take(daemon, wish));
+      SKEP_TRY(lease.wait());
+      leases.push_back(std::move(lease));
+    }
+  }
+  return {};
+}
+
 // Running services stay stopped until all volumes are filled, so none sees a mix of old and new.
 Result<Json> carry_out(const BackupJob& job, const ChosenBackup& backup,
                        std::vector<Refill> refills) {
@@ -252,6 +271,8 @@ Result<Json> carry_out(const BackupJob& job, const ChosenBackup& backup,
     const VolumeLease::Wish wish{.purpose = "a restore", .stops_users = true, .writes = true};
     SKEP_TRY_ASSIGN(auto lease, lease_for_copy(job.daemon, wish, volume.site, volume.query));
     if (lease) leases.push_back(std::move(*lease));
+    if (text_at(volume.saved, "/Kind") == "shared")
+      SKEP_TRY(lease_on_other_nodes(job.daemon, wish, volume.site, leases));
   }
   if (refills.size() > 1) {
     const std::string options = options_to_repeat(job, backup);

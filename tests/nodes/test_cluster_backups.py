@@ -302,6 +302,20 @@ def test_a_share_is_saved_although_no_task_has_mounted_it():
 
 @pytest.mark.endurance
 @after(test_restic_alone_reads_a_volume_back)
+def test_a_restore_stops_the_tasks_of_a_share_on_all_nodes():
+    share = node2.folder / "everywhere"
+    share.mkdir()
+    node1.skep(f"{CREATE} --name wide --mode global --mount source=wide,target=/wide,"
+               f"volume-opt=type=none,volume-opt=o=bind,volume-opt=device={share}", BUSYBOX, "sleep", "999")
+    before = {node.container("wide") for node in (node1, node2, node3)}
+    node1.skep("backup run")
+    node1.skep("backup restore --volume wide --replace")
+    assert not before & {node.container("wide") for node in (node1, node2, node3)}
+    node1.skep("service rm wide")
+
+
+@pytest.mark.endurance
+@after(test_restic_alone_reads_a_volume_back)
 def test_a_command_waits_for_the_task_that_an_update_starts():
     node1.skep("service create --name slow --stop-grace-period 15s --mount source=dumps,target=/dumps",
                "--label", "skep.backup=exec:echo $AGE >/dumps/file", BUSYBOX, "sleep", "999")
