@@ -159,4 +159,6 @@ add_test(NAME count_tests COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURC
 # Fails if a generated page of the manual is stale.
 add_test(NAME reference
   COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_SOURCE_DIR}/tools/docs/reference.py $<TARGET_FILE_DIR:skep> --check)
-set_tests_properties(tidy count_tests reference PROPERTIES LABELS tidy)
+# Fails if a name or number that 1.x promises is gone.
+add_test(NAME promised_names COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/compatibility/names.py)
+set_tests_properties(tidy count_tests reference promised_names PROPERTIES LABELS tidy)
