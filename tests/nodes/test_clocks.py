@@ -22,6 +22,15 @@ IN_1970 = 1 - time.time() / DAY_S  # days from today
 LIBRARY = TREE / "out/build/tests/fakes/clock/skep_wrong_clock.so"
 
 
+def preload_clock():
+    """Makes each skepd that starts from now on obey set_clock()."""
+    skepd = pathlib.Path(DIR) / "bin/skepd"
+    library = shutil.copy(LIBRARY, skepd.parent)
+    real = skepd.rename(skepd.with_suffix(".real"))
+    skepd.write_text(f'#!/bin/bash\nLD_PRELOAD={library} SKEP_CLOCK_OFFSET=${{2%/*}}/clock exec -a skepd {real} "$@"\n')
+    skepd.chmod(0o755)
+
+
 def set_clock(node, days):
     """Takes effect at once. The file is mapped, so it must keep its size."""
     (node.folder / "clock").touch()
@@ -43,11 +52,7 @@ def with_clocks(new_cluster):
     """`with_clocks(days, ...)` forms a cluster of nodes whose clocks are so many days ahead."""
     def form(*clocks):
         cluster = new_cluster(len(clocks), "--no-cluster")
-        skepd = pathlib.Path(DIR) / "bin/skepd"
-        library = shutil.copy(LIBRARY, skepd.parent)
-        real = skepd.rename(skepd.with_suffix(".real"))
-        skepd.write_text(f'#!/bin/bash\nLD_PRELOAD={library} SKEP_CLOCK_OFFSET=${{2%/*}}/clock exec -a skepd {real} "$@"\n')
-        skepd.chmod(0o755)
+        preload_clock()
         for node, days in zip(cluster, clocks):
             restart([node], days)
         manager, *workers = cluster
