@@ -25,9 +25,10 @@
 #include "sdk/os/json.hpp"
 
 namespace skep::status {
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(NodeHealth, disk_percent, disk_error, drift, network_error,
-                                   driver_error, bundled)
-}
+// A field that an older node doesn't send gets its default.
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(NodeHealth, disk_percent, disk_error, drift,
+                                                network_error, driver_error, bundled)
+}  // namespace skep::status
 
 namespace skep::api {
 namespace {
@@ -46,9 +47,7 @@ constexpr size_t kNodeHealthBytesMax = 4096;
 status::NodeHealth parse_node_health(const Result<std::string>& body) {
   if (!body) return {body.error().message};
   try {
-    nlohmann::json json = parse_json(*body);
-    json.emplace("bundled", "");  // older nodes don't send it
-    return json.get<status::NodeHealth>();
+    return parse_json(*body).get<status::NodeHealth>();
   } catch (const nlohmann::json::exception&) {
     return {"its answer is malformed"};
   }
