@@ -27,10 +27,8 @@ void NetworkDriver::add_to(RestorePlan& plan, const std::string& id, const std::
                            const std::string& maker) const {
   plan.ids.value().push_back(id);
   // A handle is a driver's private JSON about an object, so give it back only to the driver that
-  // made it, `maker`. If an earlier version of skep saved the handle, `maker` is empty and isn't
-  // checked.
-  if (!handle.empty() && (maker.empty() || maker == identity()))
-    plan.objects.push_back({id, handle});
+  // made it, `maker`.
+  if (!handle.empty() && maker == identity()) plan.objects.push_back({id, handle});
 }
 
 asio::awaitable<Result<CreatedNetwork>> NetworkDriver::create(CreateNetwork request) {

@@ -49,10 +49,7 @@ std::set<drivers::NetworkDriver*> NodeNetworks::other_drivers() const {
 drivers::RestorePlan NodeNetworks::plan_for(const drivers::NetworkDriver& driver) {
   drivers::RestorePlan plan{.ids = std::vector<std::string>()};
   const auto add = [&](const std::string& id, const auto& stored) {
-    // A handle is a driver's own data about an object, and `maker` identifies the driver that wrote
-    // it. An empty `maker` means the bridge or overlay driver, whose handles must not be passed to
-    // `driver`.
-    driver.add_to(plan, id, stored.maker.empty() ? "" : stored.handle, stored.maker);
+    driver.add_to(plan, id, stored.handle, stored.maker);
   };
   for (const auto& [id, one] : user_networks.all()) add(id, one);
   for (const auto& [id, one] : cluster.all()) {

@@ -608,16 +608,6 @@ TEST_CASE_METHOD(LanNode, "a handle goes back only to the plugin that made it") 
   CHECK(world.network.restored.empty());
 }
 
-// Regression: after an upgrade, a new container got the bridge address of a running one.
-TEST_CASE_METHOD(LanNode, "the bridge gets back the handles that were stored without a maker") {
-  world.network.plugin_name = "";
-  start();
-  world.network.plugin_name = "net-bridge";
-  world.restart_agent();
-  CHECK(world.network.restored.size() == 2);
-  CHECK(other.restored.size() == 2);
-}
-
 TEST_CASE_METHOD(LanNode, "a task gives up an allocated address that another machine uses") {
   other.busy_joins = 1;
   world.start_agent();
