@@ -5,10 +5,12 @@
 #include "runtime-containerd/oci_spec.hpp"
 
 #include <glob.h>
+#include <linux/magic.h>
 #include <sys/mount.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
@@ -252,6 +254,21 @@ const char* recursive_read_only() {
   return "rro";
 }
 
+// Refuses a mount on or below /proc, as runc does and crun doesn't. The exceptions are another proc
+// file system, and the files that LXCFS replaces to show a container its own limits.
+void check_mount_in_proc(const std::string& target, const std::string& source) {
+  static const std::set<std::string> replaceable = {"cpuinfo/", "diskstats/", "loadavg/",
+                                                    "meminfo/", "net/dev/",   "slabinfo/",
+                                                    "stat/",    "swaps/",     "uptime/"};
+  constexpr std::string_view kProc = "/proc/";
+  const std::string path = std::filesystem::path(target + "/").lexically_normal().string();
+  if (!path.starts_with(kProc) || replaceable.contains(path.substr(kProc.size()))) return;
+  struct statfs about {};
+  if (path == kProc && statfs(source.c_str(), &about) == 0 && about.f_type == PROC_SUPER_MAGIC)
+    return;
+  throw Failure(SKEP_E_INVALID, "the mount target '" + target + "' is in /proc; choose another");
+}
+
 json user_mount(const json& mount) {
   const std::string type = mount.value("type", std::string("bind"));
   const std::string target = mount.at("target").get<std::string>();
@@ -259,6 +276,7 @@ json user_mount(const json& mount) {
   if (!target.starts_with('/')) {
     throw Failure(SKEP_E_INVALID, "the mount target '" + target + "' is not absolute");
   }
+  check_mount_in_proc(target, mount.value("source", std::string()));
   if (type == "bind") {
     std::vector<std::string> options = {mount.value("non_recursive", false) ? "bind" : "rbind",
                                         mount.value("propagation", std::string("rprivate")), mode};

@@ -163,10 +163,9 @@ bool says_not_executable(std::string_view text) {
 }
 
 bool says_bad_setting(std::string_view text) {
-  for (const char* words :
-       {"is not in a separate kernel namespace", "open /proc/sys/", "write /proc/sys/",
-        "wrong rlimit value", "error setting rlimit", "uids and gids must be in range",
-        "cannot be mounted because it is", "not a directory"}) {
+  for (const char* words : {"is not in a separate kernel namespace", "open /proc/sys/",
+                            "write /proc/sys/", "wrong rlimit value", "error setting rlimit",
+                            "cannot be mounted because it is", "not a directory"}) {
     if (contains(text, words)) return true;
   }
   return contains(text, "failed to write \"") &&  // to a cgroup's file

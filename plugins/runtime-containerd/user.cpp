@@ -177,6 +177,10 @@ User resolve_user(const std::string& text, const std::vector<std::string>& group
   // (CVE-2022-36109).
   std::erase(user.groups, user.gid);
   user.groups.insert(user.groups.begin(), user.gid);
+  // This is runc's range. crun has none, and would run the user 4294967295 as root: to the kernel
+  // that number means "leave the id unchanged".
+  if (std::max(user.uid, std::ranges::max(user.groups)) > uint32_t{INT32_MAX})
+    throw sdk::Failure(SKEP_E_INVALID, "user and group ids must be between 0 and 2147483647");
   return user;
 }
 

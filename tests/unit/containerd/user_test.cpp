@@ -45,5 +45,12 @@ TEST_CASE("the primary group is among the supplementary groups, once") {
   CHECK(resolve_user("alice:", {}, {layer.path()}).groups == Ids{1001, 2000});
 }
 
+TEST_CASE("an id with which a process would stay root is refused") {
+  const Layer layer;
+  CHECK(resolve_user("2147483647", {}, {layer.path()}).uid == 2147483647);
+  CHECK_THROWS(resolve_user("4294967295", {}, {layer.path()}));
+  CHECK_THROWS(resolve_user("alice:4294967295", {}, {layer.path()}));
+}
+
 }  // namespace
 }  // namespace skep::containerd
