@@ -198,10 +198,8 @@ json Containers::start(const json& request) {
   const bool unknown =
       status.code == RpcCode::unavailable || status.code == RpcCode::deadline_exceeded;
   if (!status.ok() && !unknown) fs::remove(start_file(id), ignored);
-  if (!status.ok() &&
-      (says_missing_program(status.message) || says_not_executable(status.message))) {
-    throw Failure(SKEP_E_INVALID, useful_part(status.message));
-  }
+  const std::string text = useful_part(status.message);
+  if (says_missing_program(text) || says_not_executable(text)) throw Failure(SKEP_E_INVALID, text);
   throw_if_failed(status);
   return {{"pid", started.reply().pid()}, {"started_at", now}};
 }
@@ -357,7 +355,8 @@ json Containers::update(const json& request) {
       "types.containerd.io/opencontainers/runtime-spec/1/LinuxResources");
   change.mutable_resources()->set_value(limits.dump());
   const RpcStatus status = rpc_.begin<Empty>("Tasks/Update", change).status();
-  if (says_bad_setting(status.message)) throw Failure(SKEP_E_INVALID, useful_part(status.message));
+  const std::string text = useful_part(status.message);
+  if (says_bad_setting(text)) throw Failure(SKEP_E_INVALID, text);
   throw_if_failed(status);
   return json::object();
 }

@@ -50,6 +50,31 @@ bool parse_realtime(std::string_view name, uint32_t& number) {
   return true;
 }
 
+// Rewords an error of crun, which is recognised by its `quotes`. Docker's clients choose the exit
+// codes 126 and 127 by searching the message for runc's words.
+std::string in_words_of_runc(std::string text) {
+  static constexpr std::pair<std::string_view, const char*> kCauses[] = {
+      {"` not found in $PATH", "executable file not found in $PATH"},
+      {"` in $PATH", "executable file not found in $PATH"},
+      {"` not found", "no such file or directory"},
+      {"` exists but it is not executable", "permission denied"},
+      {"` is not a regular file", "permission denied"},
+  };
+  const size_t first = text.find('`');
+  const size_t last = text.rfind('`');
+  if (first == last) return text;
+  for (const auto& [words, cause] : kCauses) {
+    if (text.substr(last).starts_with(words))
+      return "exec: \"" + text.substr(first + 1, last - first - 1) + "\": " + cause;
+  }
+  // C writes "Permission denied" where Go writes "permission denied".
+  if (const size_t colon = text.find(": ", last); colon != std::string::npos) {
+    char& initial = text[colon + 2];
+    initial = static_cast<char>(std::tolower(static_cast<unsigned char>(initial)));
+  }
+  return text;
+}
+
 }  // namespace
 
 bool contains(std::string_view text, std::string_view part) {
@@ -138,6 +163,7 @@ std::string useful_part(std::string_view text) {
       "OCI runtime exec failed: ",
       "exec failed: ",
       "runc create failed: ",
+      "did not terminate successfully: exit status 1: ",
       "unable to start container process: ",
       "starting container process caused: ",
       "cannot start a stopped process: ",
@@ -148,7 +174,8 @@ std::string useful_part(std::string_view text) {
     }
   }
   if (text.ends_with(": unknown")) text = text.substr(0, text.rfind(':'));
-  return std::string(text);
+  if (text.ends_with('\n')) text.remove_suffix(1);
+  return in_words_of_runc(std::string(text));
 }
 
 bool says_missing_program(std::string_view text) {
@@ -159,22 +186,23 @@ bool says_missing_program(std::string_view text) {
 bool says_not_executable(std::string_view text) {
   return contains(text, "permission denied") || contains(text, "exec format error") ||
          contains(text, "is a directory") || contains(text, "exec: \"") ||
-         contains(text, "chdir to cwd");
+         contains(text, "chdir to ");
 }
 
 bool says_bad_setting(std::string_view text) {
-  for (const char* words : {"is not in a separate kernel namespace", "open /proc/sys/",
-                            "write /proc/sys/", "wrong rlimit value", "error setting rlimit",
-                            "cannot be mounted because it is", "not a directory"}) {
+  for (const char* words : {"is not in a separate kernel namespace", "the sysctl `", " /proc/sys/",
+                            " `/proc/sys/", "wrong rlimit value", "error setting rlimit",
+                            "rlimit `", "cannot be mounted because it is", "not a directory"}) {
     if (contains(text, words)) return true;
   }
-  return contains(text, "failed to write \"") &&  // to a cgroup's file
+  return contains(text, "write ") &&  // to a cgroup's file
          (contains(text, "invalid argument") || contains(text, "numerical result out of range"));
 }
 
 bool mentions_leftovers(std::string_view text) {
   return (contains(text, "mkdir ") && text.ends_with("file exists")) ||
-         contains(text, "container with given ID already exists");
+         contains(text, "container with given ID already exists") ||
+         (contains(text, "container `") && contains(text, "` already exists"));
 }
 
 std::string url_encoded(std::string_view text) {

@@ -33,11 +33,13 @@ std::string normalise_reference(std::string_view reference);
 std::string registry_of(std::string_view reference);
 
 // Strips runc's and containerd's prefixes from an error message, leaving the cause for the user.
+// An error of crun gets runc's words where clients depend on them. The says_ functions expect this
+// function's result.
 std::string useful_part(std::string_view runtime_error);
 // True when the text says that a program does not exist, or can't be executed.
 bool says_missing_program(std::string_view runtime_error);
 bool says_not_executable(std::string_view runtime_error);
-// True when the text says that runc or the kernel refuses one of the container's settings.
+// True when the text says that the runtime or the kernel refuses one of the container's settings.
 bool says_bad_setting(std::string_view runtime_error);
 // Whether the error says that a folder or container with the same id still exists, left over from
 // an earlier task.
