@@ -21,6 +21,8 @@ const char* const kConfigSchema = R"({
       "description": "absolute path of containerd's socket"},
     "snapshotter": {"type": "string", "default": "overlayfs", "description": "as in 'ctr plugins ls'"},
     "runtime": {"type": "string", "default": "io.containerd.runc.v2", "description": "the shim"},
+    "oci_runtime": {"type": "string", "default": "auto",
+      "description": "runc, crun, or auto: crun if this node has one that works, otherwise runc"},
     "registry_config_path": {"type": "string",
       "description": "containerd's registry.config_path, if that is containerd 2 and not its default"},
     "init_program": {"type": "string", "default": "/usr/bin/tini-static",
@@ -58,12 +60,14 @@ Config Config::parse(const sdk::json& request) {
   const auto invalid = [](const std::string& text) { return sdk::Failure(SKEP_E_INVALID, text); };
   Config config = defaults_for(request.value("plugin_dir", std::string()));
   std::string log_program;
+  std::string oci_runtime = "auto";
   const sdk::json section = request.value("config", sdk::json());
   if (!section.is_object()) throw invalid("config: missing or not an object");
   for (const auto& [name, value] : section.items()) {
     std::string* target = name == "address"                ? &config.address
                           : name == "snapshotter"          ? &config.snapshotter
                           : name == "runtime"              ? &config.runtime
+                          : name == "oci_runtime"          ? &oci_runtime
                           : name == "init_program"         ? &config.init_program
                           : name == "log_program"          ? &log_program
                           : name == "registry_config_path" ? &config.registry_config_path
@@ -93,6 +97,7 @@ Config Config::parse(const sdk::json& request) {
   if (!log_program.empty() && access(log_program.c_str(), X_OK) != 0) {
     throw invalid("config.log_program: " + log_program + " can't be executed");
   }
+  config.oci_runtime = choose_oci_runtime(oci_runtime, config.runtime, probe_crun());
   return config;
 }
 

@@ -6,6 +6,7 @@
 #include <filesystem>
 #include <string>
 
+#include "runtime-containerd/oci_runtime.hpp"
 #include "skep/cpp/driver.hpp"
 
 namespace skep::containerd {
@@ -18,7 +19,8 @@ struct Config {
   std::filesystem::path state = "/run/containerd";  // containerd's setting of that name
   std::string space = "k8s.io";  // containerd's namespace; CRI pulls only into k8s.io
   std::string snapshotter = "overlayfs";
-  std::string runtime = "io.containerd.runc.v2";
+  std::string runtime = kRuncShim;
+  OciRuntime oci_runtime;
   std::filesystem::path log_program;   // skep-log; empty when it was not found
   std::filesystem::path copy_program;  // skep-archive
   std::string init_program = "/usr/bin/tini-static";
@@ -27,6 +29,7 @@ struct Config {
   std::string node;
 
   // Parses the request of configure(). Throws Failure(SKEP_E_INVALID), naming the bad field.
+  // Blocks while it probes crun.
   static Config parse(const sdk::json& request);
   bool operator==(const Config&) const = default;
 };

@@ -28,6 +28,7 @@
 #include "runtime-containerd/user.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/systemd.hpp"
+#include "shim.pb.h"
 
 namespace skep::containerd {
 
@@ -325,7 +326,7 @@ void Containers::write_record(Draft& draft) {
   record.set_id(draft.id);
   record.set_image(normalise_reference(draft.request.at("image").get<std::string>()));
   record.mutable_runtime()->set_name(config_.runtime);
-  if (config_.runtime == "io.containerd.runc.v2" && os::systemd_owns_cgroups())
+  if (config_.runtime == kRuncShim && os::systemd_owns_cgroups())
     draft.request[kScopeField] = use_systemd_scope(draft.id, draft.spec);
   record.set_snapshotter(config_.snapshotter);
   record.set_snapshot_key(draft.id);
@@ -364,9 +365,12 @@ void Containers::create_task(Draft& draft) {
       !label.empty()) {
     for (auto& root : *request.mutable_rootfs()) root.add_options("context=\"" + label + "\"");
   }
-  if (draft.request.contains(kScopeField)) {
+  if (draft.request.contains(kScopeField) || !config_.oci_runtime.program.empty()) {
+    shim::Options for_shim;
+    for_shim.set_binary_name(config_.oci_runtime.program);
+    for_shim.set_systemd_cgroup(draft.request.contains(kScopeField));
     request.mutable_options()->set_type_url("containerd.runc.v1.Options");
-    request.mutable_options()->set_value("\x48\x01");  // field 9, systemd_cgroup, is true
+    request.mutable_options()->set_value(for_shim.SerializeAsString());
   }
   request.set_terminal(draft.request.value("tty", false));
   const Streams streams = open_streams(draft.request);

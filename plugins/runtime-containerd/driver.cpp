@@ -200,6 +200,7 @@ json ContainerdDriver::configure(const json& request) {
     if (session_->config == config) return json::object();
     throw Failure(SKEP_E_EXISTS, "the driver is already configured with other settings");
   }
+  if (!config.oci_runtime.note.empty()) log(SKEP_LOG_INFO, config.oci_runtime.note);
   if (apparmor_lacks_parser()) {
     log(SKEP_LOG_WARNING, "containers run without AppArmor: apparmor_parser is not installed");
   }

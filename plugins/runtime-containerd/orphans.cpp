@@ -187,7 +187,7 @@ void end_orphans(const Config& config, const std::set<std::string>& ids,
   }
 }
 
-// Removes runc's state folder for the container, assuming that it is at the default path.
+// Assumes that the state folder is at the shim's default path, which is the same for runc and crun.
 // remove_bundle() doesn't recurse, which is enough here: the folder holds only a few files.
 void remove_runc_state(const Config& config, const std::string& id) {
   remove_bundle(fs::path("/run/containerd/runc") / config.space / id);
