@@ -425,6 +425,7 @@ class NodeAgent final : public Agent {
       }
     }
     node_.runtime_status.error = error;
+    node_.runtime_status.oci_runtime = health.oci_runtime.empty() ? name : health.oci_runtime;
     if (!health.version.empty()) node_.runtime_status.version = name + " " + health.version;
     if (!health.healthy) {
       if (!runtime_lost_at_) runtime_lost_at_ = base::mono_time();

@@ -31,8 +31,9 @@ using OwnedContainers = std::map<std::string, ContainerController*>;
 
 // The runtime's last reported status.
 struct RuntimeStatus {
-  std::string error;    // "runtime containerd is not reachable: ..."; empty if healthy
-  std::string version;  // "containerd 1.6.20"
+  std::string error;        // "runtime containerd is not reachable: ..."; empty if healthy
+  std::string version;      // "containerd 1.6.20"
+  std::string oci_runtime;  // "runc"
 };
 
 struct NodeContext {

@@ -190,8 +190,10 @@ void Monitor::set_health(bool healthy, const std::string& reason) {
 }
 
 sdk::json Monitor::fingerprint_item() const {
-  sdk::json item = {
-      {"healthy", health_.healthy}, {"name", "containerd"}, {"version", health_.version}};
+  sdk::json item = {{"healthy", health_.healthy},
+                    {"name", "containerd"},
+                    {"version", health_.version},
+                    {"oci_runtime", config_.oci_runtime.name}};
   if (!health_.healthy) item["reason"] = health_.reason;
   return item;
 }

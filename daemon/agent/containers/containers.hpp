@@ -190,6 +190,8 @@ class Containers {
   // The problem that the runtime reports, or "" if it is healthy.
   virtual std::string runtime_problem() const = 0;
   virtual std::string runtime_version() const = 0;  // "containerd 1.6.20"
+  // What starts new containers, such as "runc" or "crun". Empty until the driver has reported it.
+  virtual std::string oci_runtime() const = 0;
 };
 
 }  // namespace skep::agent

@@ -234,6 +234,7 @@ class NodeContainers final : public Containers {
 
   std::string runtime_problem() const override { return node_.runtime_status.error; }
   std::string runtime_version() const override { return node_.runtime_status.version; }
+  std::string oci_runtime() const override { return node_.runtime_status.oci_runtime; }
 
  private:
   // Wakes the task of a removed container, and waits until it has released the container's volumes,

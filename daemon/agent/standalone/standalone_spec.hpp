@@ -49,6 +49,7 @@ struct StandaloneRequest {
   std::vector<std::string> volumes_from{};  // "NAME[:ro|:rw]"; the API turns them into mounts
   bool publish_all = false;                 // each exposed port without a binding gets one
   std::vector<uint16_t> console_size{};     // rows and columns, for its first start
+  std::string oci_runtime{};                // of --runtime; the API accepts only the node's own
 };
 
 // Where a standalone container is in its life cycle. A stage such as `starting` is stored before

@@ -50,8 +50,10 @@ using AskedRows = Rows<AskedContainer>;
 // Pairs of HostConfig field and value that are accepted and ignored, because skep behaves that way
 // anyway. The value "" is a wildcard. It is used for a field that only the client acts on.
 constexpr std::pair<std::string_view, std::string_view> kHarmlessSettings[] = {
-    {"ContainerIDFile", ""}, {"IpcMode", "private"}, {"IpcMode", "shareable"},
-    {"UsernsMode", "host"},  {"Runtime", "runc"},
+    {"ContainerIDFile", ""},
+    {"IpcMode", "private"},
+    {"IpcMode", "shareable"},
+    {"UsernsMode", "host"},
 };
 // The fields that `inspect` shows exactly as the client sent them.
 constexpr const char* kGivenConfig[] = {"AttachStdin", "AttachStdout", "AttachStderr",
@@ -188,6 +190,7 @@ const Rows<AskedContainer> kAskedHostRows = {
     {"Privileged", SKEP_AT(spec.task.container.privileged)},
     {"PublishAllPorts", SKEP_AT(publish_all)},
     {"ReadonlyRootfs", SKEP_AT(spec.task.container.read_only)},
+    {"Runtime", SKEP_AT(oci_runtime)},
     {"SecurityOpt", SKEP_AT(security)},
     {"ShmSize", SKEP_AT(shm_bytes)},
     {"Sysctls", SKEP_AT(spec.task.container.sysctls)},

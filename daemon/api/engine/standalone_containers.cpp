@@ -123,6 +123,14 @@ asio::awaitable<Status> check_platform(Context& context, std::string platform, s
                  "No such image: " + image + " is for " + own + ", not " + platform);
 }
 
+// A node has one runtime for all its containers, so `--runtime` can only name that one.
+Status check_oci_runtime(const Context& context, const std::string& wanted) {
+  const std::string own = context.containers.oci_runtime();
+  if (wanted.empty() || wanted == own) return {};
+  return fail(ErrorKind::invalid,
+              "Runtime: this node starts all containers with " + own + "; omit --runtime");
+}
+
 // Turns not_found into invalid. Clients take any 404 from a create for a missing image, so they
 // would pull, and report the pull's error instead.
 Status without_404(Status status) {
@@ -134,6 +142,7 @@ Answer create_standalone(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(agent::StandaloneRequest asked,
                      docker_json::parse_container_create(request.body));
   SKEP_CO_TRY_ASSIGN(asked.name, container_name_query(request));
+  SKEP_CO_TRY(check_oci_runtime(context, asked.oci_runtime));
   SKEP_CO_TRY(without_404(add_volumes_from(context, asked)));
   SKEP_CO_TRY(without_404(resolve_shared_network(context, request, asked.spec)));
   const Status resolved =

@@ -154,8 +154,10 @@ Answer info_of_node(Context& context, const Request&, Exchange&) {
   json["Labels"] = Json::array();
   json["ExperimentalBuild"] = false;
   json["ServerVersion"] = context.options.version;
-  json["Runtimes"] = Json{{"runc", Json{{"path", "runc"}}}};
-  json["DefaultRuntime"] = "runc";
+  const std::string oci_runtime = context.containers.oci_runtime();
+  json["Runtimes"] = Json::object();
+  if (!oci_runtime.empty()) json["Runtimes"][oci_runtime]["path"] = oci_runtime;
+  json["DefaultRuntime"] = oci_runtime;
   json["Swarm"] = swarm_section(context);
   json["LiveRestoreEnabled"] = true;
   json["Isolation"] = "";

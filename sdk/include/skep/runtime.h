@@ -161,6 +161,7 @@ typedef struct skep_runtime_1 {
    *   reason?           text      A human-readable cause when unhealthy.
    *   name              text 1..  What runs the containers: containerd.
    *   version           text      Its version; empty while it is unreachable.
+   *   oci_runtime?      text      What starts new containers: runc, crun. Default: the name.
    * [streams] */
   skep_call fingerprint;
 

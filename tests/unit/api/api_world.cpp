@@ -161,6 +161,7 @@ class FakeContainers final : public agent::Containers {
     co_return fail(not_here());
   }
   std::string runtime_problem() const override { return ""; }
+  std::string oci_runtime() const override { return "runc"; }
   std::string runtime_version() const override { return ""; }
 
  private:
