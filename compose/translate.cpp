@@ -32,7 +32,7 @@ constexpr std::pair<const char*, const char*> kRefusedKeys[] = {
     {"models", "run the model as a service, and pass its address in the environment"},
     {"volume_driver", "give each volume its driver under the top-level key volumes"},
     {"use_api_socket", "bind /var/run/docker.sock"},
-    {"runtime", "nodes use runc, so remove it"},
+    {"runtime", "each node chooses its own, so remove it"},
 };
 
 // Compose keys that skep ignores, each with the hint that is added to the message about them.
@@ -43,6 +43,7 @@ constexpr std::pair<std::string_view, const char*> kHints[] = {
     {"cpu_shares cpuset cpu_count cpu_percent", "use cpus"},
     {"external_links", "share a network with that service, and use its name"},
     {"credential_spec", "it is for Windows"},
+    {"runtime", "each node chooses runc or crun"},
     {"develop", "it is for `docker compose watch`"},
 };
 
@@ -278,7 +279,8 @@ Status translate_task(ServiceDraft& service) {
 
 Status translate_service(Translator& stack, const Node& node, std::vector<Build>& builds) {
   for (const auto& [key, advice] : kRefusedKeys) {
-    if (const Node& given = node.take(key); !says_nothing(given) && given.text != "runc")
+    if (node[key].text == "runc") continue;  // Docker's default runtime only gets a note
+    if (const Node& given = node.take(key); !says_nothing(given))
       return given.at.refuse(std::string(key) + " doesn't work on a cluster; " + advice);
   }
   Json spec, labels, task, container;
