@@ -665,6 +665,7 @@ full_below = "512m"
 path = "runtime-containerd.so"
 [plugins.runtime-containerd.config]
 # address = "/run/containerd/containerd.sock", or that of the archive's skep-containerd.service
+# oci_runtime = "auto", or "runc" or "crun"
 
 [plugins.net-bridge]
 path = "net-bridge.so"
