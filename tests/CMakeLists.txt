@@ -84,6 +84,14 @@ function(skep_node_tests timeout_s marks)
   endforeach()
 endfunction()
 
+# skep_crun_tests(names...): repeats each nodes/test_NAME.py with crun, as the test crun_NAME.
+function(skep_crun_tests)
+  foreach(name ${ARGN})
+    skep_isolated_test(crun_${name} 900 ${CMAKE_SOURCE_DIR}/tests/with_crun.sh
+      /usr/bin/python3 -B -m pytest ${CMAKE_SOURCE_DIR}/tests/nodes/test_${name}.py)
+  endforeach()
+endfunction()
+
 # Sorts these files by whether they have tests with the mark `endurance`, without it, or both.
 file(GLOB node_tests CONFIGURE_DEPENDS nodes/test_*.py)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${node_tests})

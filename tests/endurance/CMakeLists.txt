@@ -1,6 +1,7 @@
 # Repeats, corner cases and long runs, for `./dev test --all`. docs/internals/decisions/0024 says what belongs here.
 skep_script_tests(1200)
 skep_node_tests(1200 "endurance or aftermath" ${SKEP_LONG_NODE_TESTS})
+skep_crun_tests(confinement service_settings standalone streams)
 skep_balancer_tests(full_tables overlays repair strangers)
 # These hold skep to deadlines of a few seconds, so they get the processors to themselves.
 set_tests_properties(endurance_apps endurance_large_decision endurance_load endurance_managers endurance_net_repair
@@ -26,6 +27,7 @@ set_tests_properties(integration.net_cni PROPERTIES
   TIMEOUT 300 SKIP_RETURN_CODE 77 ENVIRONMENT SKEP_PLUGINS=${SKEP_PLUGIN_OUTPUT_DIRECTORY})
 skep_isolated_test(integration.runtime_plugin.recovery 300 $<TARGET_FILE:runtime_plugin_test>
   --filenames-as-tags "[#recovery_test]")
+skep_isolated_test(crun_runtime_plugin 600 ${CMAKE_SOURCE_DIR}/tests/with_crun.sh $<TARGET_FILE:runtime_plugin_test>)
 skep_isolated_test(runtime_conformance 600 ${Python3_EXECUTABLE}
   ${integration}/conformance/runtime_conformance.py $<TARGET_FILE:runtime_contract_test>)
 

@@ -20,6 +20,8 @@ demo() {
 # A benchmark is either a script tests/bench/bench_NAME.py, optionally with its own workload in tests/bench/NAME, or a
 # program bench_NAME.
 bench() {
+  local wrapper=()
+  [[ ${1:-} != --crun ]] || { shift; fetch_crun; wrapper=(tests/with_crun.sh); }
   if [[ -z ${1:-} ]]; then
     { find tests/bench -name 'bench_*.py' -printf '%f\n' | sed 's/^bench_//; s/\.py$//'
       find tests/bench -mindepth 2 -name CMakeLists.txt -printf '%h\n' | sed 's|.*/||'; } | sort -u
@@ -37,7 +39,7 @@ bench() {
     ! grep -qw wrk "tests/bench/bench_$name.py" || install_missing 'load over HTTPS: wrk'
     ! grep -q '^import images' "tests/bench/bench_$name.py" || python3 tests/apps/base_layer.py
     [[ ! -d tests/bench/$name ]] || build "tests/bench/$name/all"
-    as_root env PYTHONPATH=tests/nodes:tests/bench/scale /usr/bin/python3 "tests/bench/bench_$name.py" "$@"
+    as_root "${wrapper[@]}" env PYTHONPATH=tests/nodes:tests/bench/scale /usr/bin/python3 "tests/bench/bench_$name.py" "$@"
   elif [[ -d tests/bench/$name ]]; then
     build "bench_$name"
     "out/bin/bench_$name" "$@"

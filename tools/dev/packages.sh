@@ -215,6 +215,16 @@ fetch_peer() {
     echo "dev: can't fetch $2; the test that needs it is skipped" >&2
 }
 
+# For tests/with_crun.sh. If crun were installed, no test would use runc. Debian 12's and Ubuntu's are too old.
+fetch_crun() {
+  install_missing 'the libraries of crun: libyajl2 libseccomp2 libcap2'
+  if [[ $system == "debian 13 "* ]]; then
+    unpack crun crun && ln -sfn usr/bin out/crun/bin || echo "dev: can't fetch crun; its tests are skipped" >&2
+  else
+    fetch_peer crun crun=1.27
+  fi
+}
+
 # fetch_node_peer PACKAGE VERSION DATE: the same for a package of npm. Its dependencies are those of DATE. None of their
 # scripts runs.
 fetch_node_peer() {

@@ -52,6 +52,7 @@ usual_tests() {
   begin_tests
   fetch_docker_client
   fetch_sshd
+  fetch_crun
   fetch_peer traefik traefik=3.7
   fetch_peer compose docker-compose
   fetch_node_peer typescript 5.9.3 2026-12-01  # Debian 12 has 4.8

@@ -1,0 +1,54 @@
+"""runc and crun look alike to a user, and a node can change between them.
+
+ctest runs this file twice: with the machine's own runtime, and under tests/with_crun.sh.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+import os
+
+import pytest
+
+from harness import BUSYBOX, node1
+
+pytestmark = pytest.mark.cluster(1)
+
+
+def start(name):
+    """Starts a container, and returns the runtime that has done it, as its shim has noted."""
+    container = node1.docker(f"run -d --name {name} {BUSYBOX} sleep 1000")
+    return os.path.basename(node1.shell(f"cat /run/containerd/*.task/k8s.io/{container}/runtime")) or "runc"
+
+
+def test_info_names_the_runtime_in_use_and_no_other_can_be_asked_for():
+    runtime, info = start("named"), node1.get("/info")
+    assert runtime == "crun" or "SKEP_WITH_CRUN" not in os.environ
+    assert [info["DefaultRuntime"]] == list(info["Runtimes"]) == [runtime]
+    node1.docker(f"create --runtime {runtime} {BUSYBOX} true")
+    node1.docker(f"create --runtime nvidia {BUSYBOX} true", fails=f"starts all containers with {runtime}")
+
+
+def test_a_command_that_cannot_start_has_the_exit_code_of_a_shell():
+    start("box")
+    for command, status, reason in (("nope", 127, "executable file not found"), ("/nope", 127, "no such file"),
+                                    ("/etc/passwd", 126, "permission denied"), ("/etc", 126, "/etc")):
+        node1.docker(f"run --rm {BUSYBOX} {command}", status=status, fails=reason)
+        node1.docker(f"exec box {command}", status=status, fails=reason)
+
+
+@pytest.mark.parametrize("setting", ["-u 4294967295", "-v /tmp:/proc", "--tmpfs /proc/sys", "-v /etc/passwd:/etc",
+                                     "-w /etc/passwd", "--sysctl net.no_such=1", "--ulimit nofile=4000000000",
+                                     "--cpuset-cpus 99999"])
+def test_an_impossible_setting_is_the_clients_error(setting):
+    container = node1.docker(f"create {setting} {BUSYBOX} true")
+    assert node1.api.call("POST", f"/containers/{container}/start")[0] == 400
+
+
+def test_a_running_container_keeps_its_runtime_when_the_setting_changes():
+    start("old")
+    pid = node1.inspect("old")["State"]["Pid"]
+    node1.configure("plugins.runtime-containerd.config", 'oci_runtime = "runc"')
+    node1.restart()
+    assert start("new") == node1.get("/info")["DefaultRuntime"] == "runc"
+    assert node1.inspect("old")["State"]["Pid"] == pid
+    for command in ("exec old true", "pause old", "unpause old", "update --cpus 1 old", "restart -t 0 old", "rm -f old"):
+        node1.docker(command)
