@@ -9,7 +9,6 @@
 #include <cstdlib>
 #include <sstream>
 
-#include "runtime-containerd/cgroup.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/process.hpp"
 #include "sdk/os/systemd.hpp"
@@ -32,10 +31,9 @@ std::string crun_obstacle(const CrunFacts& crun) {
   if (strverscmp(number.c_str(), kCrunVersionMin) < 0)
     return crun.program + " is version " + number + ", but skep needs " + kCrunVersionMin +
            " or later";
-  // Built without the first two, crun would silently leave containers unconfined.
-  std::vector<std::string> features = {"CAP", "SECCOMP"};
+  // crun needs these to confine a container's capabilities, system calls and devices.
+  std::vector<std::string> features = {"CAP", "SECCOMP", "EBPF"};
   if (crun.systemd_cgroups) features.emplace_back("SYSTEMD");
-  if (crun.unified_cgroups) features.emplace_back("EBPF");  // restricts devices
   for (const std::string& feature : features) {
     if (crun.version.find("+" + feature) == std::string::npos)
       return crun.program + " was built without " + feature;
@@ -48,7 +46,6 @@ std::string crun_obstacle(const CrunFacts& crun) {
 CrunFacts probe_crun() {
   CrunFacts crun;
   crun.hybrid_cgroups = !os::read_or_empty("/sys/fs/cgroup/unified/cgroup.controllers").empty();
-  crun.unified_cgroups = is_unified();
   crun.systemd_cgroups = os::systemd_owns_cgroups();
   // The shim needs the whole path, because containerd's PATH may differ from ours.
   const char* const path = std::getenv("PATH");

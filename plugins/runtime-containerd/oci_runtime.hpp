@@ -26,7 +26,6 @@ struct CrunFacts {
   std::string program = {};      // crun's absolute path; empty if it isn't in PATH
   std::string version = {};      // the output of `crun --version`; empty if that failed
   bool hybrid_cgroups = false;   // cgroup v1 and v2 both have controllers
-  bool unified_cgroups = false;  // the node has only cgroup v2
   bool systemd_cgroups = false;  // systemd manages the containers' cgroups
 };
 

@@ -7,7 +7,7 @@
 namespace skep::containerd {
 namespace {
 
-CrunFacts crun_of(const std::string& version, const std::string& features = "+CAP +SECCOMP") {
+CrunFacts crun_of(const std::string& version, const std::string& features = "+CAP +SECCOMP +EBPF") {
   return {.program = "/bin/crun", .version = "crun version " + version + "\n" + features + "\n"};
 }
 
@@ -31,8 +31,6 @@ TEST_CASE("a crun that can't work is passed over, or refused with the reason if 
   CrunFacts crun = crun_of("1.21");
   crun.hybrid_cgroups = true;
   check(crun, "mix of cgroup v1 and v2");
-  crun.unified_cgroups = true;
-  check(crun, "without EBPF");
   crun.systemd_cgroups = true;
   check(crun, "without SYSTEMD");
 }
