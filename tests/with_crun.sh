@@ -9,10 +9,8 @@ skip() { echo "SKIP: $1" && exit 77; }
 
 ((EUID == 0)) || skip "it needs root"
 [[ $1 == --inside ]] || exec unshare --mount bash "$0" --inside "$@"
-folder=$(realpath -m "$(dirname "$0")/../out/crun/bin")
+folder=$(realpath -m "$(dirname "$0")/../out/crun/path")
 [[ -x $folder/crun ]] || skip "it needs $folder/crun"
-[[ ! -e /sys/fs/cgroup/cgroup.controllers || $("$folder/crun" --version) == *+SYSTEMD*+EBPF* ]] ||
-  skip "$folder/crun wasn't built for cgroup v2"
 mount -t overlay -o "lowerdir=$folder:/usr/local/sbin" crun /usr/local/sbin
 
 # crun refuses a machine with controllers in both versions of cgroups, so this hides those of version 2. Don't unmount

@@ -215,14 +215,19 @@ fetch_peer() {
     echo "dev: can't fetch $2; the test that needs it is skipped" >&2
 }
 
-# For tests/with_crun.sh. If crun were installed, no test would use runc. Debian 12's and Ubuntu's are too old.
+# For tests/with_crun.sh. Debian 12's crun is too old, so this unpacks Debian 13's with its libraries. If crun were
+# installed instead, no test would use runc.
 fetch_crun() {
-  install_missing 'the libraries of crun: libyajl2 libseccomp2 libcap2'
-  if [[ $system == "debian 13 "* ]]; then
-    unpack crun crun && ln -sfn usr/bin out/crun/bin || echo "dev: can't fetch crun; its tests are skipped" >&2
-  else
-    fetch_peer crun crun=1.27
-  fi
+  local root=$PWD/out/crun mirror loader
+  [[ ! -x $root/path/crun ]] || return 0
+  install_missing "Debian 13's crun: mmdebstrap patchelf"
+  mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 'Label: Debian' | sed -n 1p)
+  as_root rm -rf "$root"
+  as_root unshare --mount mmdebstrap --quiet --variant=extract --include=crun \
+    --aptopt="Acquire::Retries 3; $(apt-config dump | sed -En '/^Acquire::(Check-|https?::Proxy)/p')" trixie "$root" $mirror >&2 &&
+    as_root chown -R "$(id -u)" "$root" && loader=$(echo "$root"/usr/lib/*/ld-linux-*) &&
+    patchelf --set-interpreter "$loader" --force-rpath --set-rpath "${loader%/*}" "$root/usr/bin/crun" &&
+    install -Dt "$root/path" "$root/usr/bin/crun" || echo "dev: can't fetch crun; its tests are skipped" >&2
 }
 
 # fetch_node_peer PACKAGE VERSION DATE: the same for a package of npm. Its dependencies are those of DATE. None of their
