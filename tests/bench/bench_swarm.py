@@ -14,6 +14,7 @@ import time
 from bench_containers import HEADING, compare_with_swarm, start_engines
 from harness import BUSYBOX, Node, run, service_spec
 from measuring import machine, poll, row, timed
+from throughput import overlay_and_hand_made
 
 REPLICAS = 9
 SCALED_REPLICAS = 50
@@ -44,26 +45,29 @@ def processes(node, pattern):
 
 
 def idle(clusters, rounds):
-    """The leaders, at the same time. Processor time includes skepd's helper processes, and neither side's containerd."""
+    """The leaders, at the same time. Processor time includes skepd's helper processes, and neither side's containerd.
+
+    PSS divides the program's code among the three nodes, which share this machine. RSS is what a node on its own would have.
+    """
     leaders = [leader_and_follower(nodes)[0] for nodes in clusters]
 
     def used(node):
         threads = [path.read_text().split() for process in processes(node, "dockerd|skepd|skep-.*") for path in process.glob("task/*/schedstat")]
         return sum(int(one[0]) for one in threads) / 1e9, sum(int(one[2]) for one in threads)
 
-    def resident_mb(node):
-        return int((processes(node, "dockerd|skepd")[0] / "status").read_text().split("VmRSS:")[1].split()[0]) / 1024
+    def memory_mb(node, field):
+        return int((processes(node, "dockerd|skepd")[0] / "smaps_rollup").read_text().split(f"\n{field}:")[1].split()[0]) / 1024
 
     def window():
         before = list(map(used, leaders))
         time.sleep(IDLE_WINDOW_S)
-        return [[*((new - old) / IDLE_WINDOW_S for old, new in zip(earlier, used(node))), resident_mb(node)]
+        return [[*((new - old) / IDLE_WINDOW_S for old, new in zip(earlier, used(node))), memory_mb(node, "Pss"), memory_mb(node, "Rss")]
                 for node, earlier in zip(leaders, before)]
 
     window()  # the joins have just ended
     windows = [window() for _ in range(rounds)]
     for index, (name, factor) in enumerate((("idle: µs of CPU a second (goal 0.5)", 1e6), ("idle: wake-ups a second", 1),
-                                            ("idle: MB resident (goal 30 MB)", 1))):
+                                            ("idle: MB, PSS (goal 30 MB)", 1), ("idle: MB, RSS", 1))):
         row(name, *([one[index] for one in own] for own in zip(*windows)), factor=factor)
 
 
@@ -113,6 +117,11 @@ def join(clusters, rounds):
     compare_with_swarm(clusters, 2 * rounds + 1, ["a manager joins (goal 0.33)"], one_round)
 
 
+def overlay(clusters, _):
+    ours, by_hand = overlay_and_hand_made(*clusters[0][:2], rounds=25)
+    row("Mbit/s: overlay, bare VXLAN (goal 0.95)", ours, by_hand, factor=1e-6)
+
+
 def services(clusters, _):
     """The services have no replicas, and the client doesn't parse the lists, so only the managers' work counts."""
     each = SERVICES // CREATE_ROUNDS
@@ -131,7 +140,7 @@ def services(clusters, _):
 
 
 def main():
-    parts = {part.__name__: part for part in (idle, tasks, join, services)}
+    parts = {part.__name__: part for part in (idle, overlay, tasks, join, services)}
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--only", nargs="+", choices=parts, default=parts)
