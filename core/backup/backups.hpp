@@ -28,7 +28,6 @@ struct Target {
   bool is_starting = false;  // one of the tasks in `commands` doesn't run yet
   std::optional<model::VolumeDriverConfig> driver{};  // of a share, if a mount declares it
 };
-};
 
 // Lists the targets by name. Reads all services, the tasks of those with data, and all volumes.
 std::vector<Target> targets(const store::View& view);
