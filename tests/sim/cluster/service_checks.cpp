@@ -186,9 +186,9 @@ Status check_parallelism(const Decision& decision, const Slots& slots) {
                 " at once, with a parallelism of " + std::to_string(config.parallelism));
 }
 
-// Whether nothing serves in the slot, and the update can't wait for it: its task has failed, so the
-// failure action decides; or it has no node while a node is closed, and may need the room that the
-// next swap frees.
+// Whether nothing serves in the slot, and the update can't wait for it: its task has failed or has
+// missed the progress deadline, so the failure action decides; or it has no node while a node is
+// closed, and may need the room that the next swap frees.
 bool is_left_behind(const Decision& decision, const SlotTasks& tasks) {
   bool closed = false;
   decision.after.each_node([&](const store::Row<model::Node>& node) {
@@ -199,7 +199,12 @@ bool is_left_behind(const Decision& decision, const SlotTasks& tasks) {
          std::ranges::any_of(tasks, [&](const TaskRow& task) {
            const bool retries =
                is_live(task) && !task->made_for.rollout && !decision.before.task(task->id);
-           return retries || (is_live(task) && !task->node && closed);
+           const bool overdue =
+               is_live(task) && task->node && task->made_for.rollout &&
+               task->status.state < TaskState::ready &&
+               decision.time - task->meta.created_at >=
+                   decision.after.spec_of(decision.service)->settings.progress_deadline;
+           return retries || overdue || (is_live(task) && !task->node && closed);
          });
 }
 
