@@ -1,4 +1,4 @@
-"""Reads from the archives in out/package what they need of a machine. It shares no code with what has packed them.
+"""Reads from the archives and packages in out/package what they need of a machine. It shares no code with what has packed them.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -9,7 +9,7 @@ import shutil
 import pytest
 
 from harness import Matching, run
-from machines import archive
+from machines import archive, package
 
 RUNTIMES = Matching(r"^(lib(c|m|resolv|gcc_s|stdc\+\+)|ld-linux-.*)\.so\.\d$")
 DEBIAN_12 = {"GLIBC": "2.36", "GLIBCXX": "3.4.30", "CXXABI": "1.3.13", "GCC": "12.0.0"}
@@ -81,3 +81,9 @@ def test_every_bundled_file_has_a_version_and_a_licence(tree, binaries):
     assert {tree / row[0] for row in rows} == {file for file in binaries if file.parent.name not in ("bin", "plugins")}
     for _, package, version, *_ in rows:
         assert version == Matching(r"^\d") and (tree / "share/licenses" / package).stat().st_size > 0
+
+
+def test_both_debian_packages_depend_on_the_same_libraries():
+    amd64, arm64 = (set(re.sub(r" \(.*?\)", "", run("dpkg-deb", "-f", package(f"skep_*_{name}.deb"), "Depends")).strip().split(", "))
+                    for name in ("amd64", "arm64"))
+    assert amd64 == arm64 > {"libc6", "libcctz2", "libbpf1", "nftables"}

@@ -1,4 +1,4 @@
-# How ./dev makes the Debian package and the archives, and builds for another architecture in out/ARCH.
+# How ./dev makes the Debian packages and the archives, and builds for another architecture in out/ARCH.
 # SPDX-License-Identifier: Apache-2.0
 
 # package [--arch ARCH]
@@ -10,7 +10,6 @@ package() {
   if [[ ${architecture:=$native} == "$native" ]]; then
     SKEP_PAGE=ON build_programs skep-plugin-test
     make_proxy_image "$architecture" out/lib/skep/plugins
-    cpack --config out/build/CPackConfig.cmake -B out/package
     fetch_sysroot "$architecture"
   else
     folder=out/$architecture
@@ -20,7 +19,7 @@ package() {
     cmake --build "$folder" --parallel "$(nproc)" --target "${programs[@]}" skep-plugin-test
     make_proxy_image "$architecture" "$folder/plugins"
   fi
-  packaging/archive/pack.py "$folder" "out/sysroot-$architecture" out/package
+  packaging/pack.py "$folder" "out/sysroot-$architecture" out/package
 }
 
 # make_proxy_image ARCH FOLDER: puts the image of the HTTPS proxy, with Debian's current HAProxy, beside the drivers in FOLDER.
@@ -38,8 +37,7 @@ fetch_sysroot() {
 # configure_cross ARCH
 configure_cross() {
   local -A processors=([amd64]=x86_64 [arm64]=aarch64)
-  install_missing "$build_packages
-stripping and running programs of another architecture: llvm-$clang qemu-user"
+  install_missing "$build_packages$cross_packages"
   unpack_sources
   fetch_sysroot "$1"
   configure_variant "$1" -DSKEP_OPTIMIZE=ON --toolchain "$PWD/cmake/cross.cmake" -DCMAKE_STRIP="/usr/bin/llvm-strip-$clang" \

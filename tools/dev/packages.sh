@@ -75,8 +75,12 @@ ceph_packages='volumes that follow their task: ceph-mon ceph-osd ceph-common rbd
 browser_packages='the page in a browser: chromium chromium-driver python3-selenium'
 site_packages='the manual as a site: mkdocs mkdocs-material python3-pymdownx python3-pygments'
 guest_packages='a guest kernel with IPVS: qemu-system-x86 kmod cpio xz-utils ipvsadm'
-packaging_packages='the package, its manual and its dependencies: dpkg-dev file python3
+packaging_packages='the package, its manual and its dependencies: dpkg-dev python3
 the archive: binutils patchelf pigz'
+cross_packages="
+stripping and running programs of another architecture: llvm-$clang qemu-user
+the dependencies of its package: binutils-aarch64-linux-gnu binutils-x86-64-linux-gnu
+"
 release_packages="
 $node_test_packages
 $ceph_packages

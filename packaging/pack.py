@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""pack.py BUILD SYSROOT OUT: packs a build folder as OUT/skep-VERSION-linux-ARCH.tar.gz, with a .sha256 beside it.
+"""pack.py BUILD SYSROOT OUT: packs a build folder into OUT, as a Debian package and as an archive with its .sha256.
 
-The archive holds the Debian package's files, the programs of the table `programs`, and all their libraries but the
+The archive holds the Debian package's files, the programs of the table archive/programs, and all their libraries but the
 C and C++ runtimes. Those come from SYSROOT, which tools/sysroot.sh has made. Decision 0126 has the reasons.
 
 SPDX-License-Identifier: Apache-2.0
@@ -16,14 +16,14 @@ import subprocess
 import sys
 import tempfile
 
-HERE = pathlib.Path(__file__).parent
+HERE = pathlib.Path(__file__).resolve().parent
 BUILD, SYSROOT, OUT = (pathlib.Path(path).resolve() for path in sys.argv[1:])
 USR = SYSROOT / "root/usr"
 # Always the machine's own: its NSS modules need them, and so do the drivers that were compiled on it.
 RUNTIME_PACKAGES = ("libc6", "libgcc-s1", "libstdc++6")
 PROMISED_GLIBC = (2, 36)
 # The last enumerator. It isn't asked of skepd, which may be built for another processor.
-FEATURE_LEVEL = re.search(r"enum class FeatureLevel[^}]* = (\d+),", (HERE / "../../core/model/feature_level.hpp").read_text())[1]
+FEATURE_LEVEL = re.search(r"enum class FeatureLevel[^}]* = (\d+),", (HERE / "../core/model/feature_level.hpp").read_text())[1]
 PACKAGES = {file.stem: email.message_from_string(file.read_text()) for file in SYSROOT.glob("packages/*.control")}
 # The package of each library's file name.
 OWNERS = {name: file.stem for file in SYSROOT.glob("packages/*.list")
@@ -58,7 +58,7 @@ def libraries_of(file):
 
 def add_programs(tree):
     """Returns the package of each added file."""
-    rows = [line.split() for line in (HERE / "programs").read_text().splitlines() if not line.startswith("#")]
+    rows = [line.split() for line in (HERE / "archive/programs").read_text().splitlines() if not line.startswith("#")]
     added = {}
     for package, path, *_ in rows:
         file = tree / "lib/skep/bundled" / path.partition("/")[2]
@@ -111,14 +111,19 @@ def checksums(files, folder):
     return "".join(f"{hashlib.sha256(file.read_bytes()).hexdigest()}  {file.relative_to(folder)}\n" for file in files)
 
 
+def install(component, work):
+    output("env", f"DESTDIR={work}", "cmake", "--install", BUILD, "--prefix", "/skep", "--strip", "--component", component)
+
+
 def pack(work):
-    tree = work / "skep"
-    for component in "node", "archive":
-        output("env", f"DESTDIR={work}", "cmake", "--install", BUILD, "--prefix", "/skep", "--strip", "--component", component)
+    tree, version = work / "skep", (BUILD / "skep-version").read_text()
+    install("node", work)
+    output(HERE / "deb.sh", tree, SYSROOT, version, ARCHITECTURE, cwd=work)
+    install("archive", work)
     add_notices(tree, add_programs(tree) | add_libraries(tree))
     contents = checksums(files_in(tree), tree)
     (tree / "SHA256SUMS").write_text(contents)
-    version, glibc = (BUILD / "skep-version").read_text(), needed_glibc(tree)
+    glibc = needed_glibc(tree)
     (tree / "release").write_text(f"version={version}\narch={ARCHITECTURE}\nlevel={FEATURE_LEVEL}\n"
                                   f"build={hashlib.sha256(contents.encode()).hexdigest()[:16]}\nglibc={glibc[0]}.{glibc[1]}\n")
     # `release` comes first, so that `skep machine` can read it without unpacking the rest.
@@ -126,9 +131,8 @@ def pack(work):
     name = f"skep-{version}-linux-{ARCHITECTURE}.tar.gz"
     output("tar", "-cf", name, "-Ipigz", "--sort=name", "--owner=root:0", "--group=root:0", "--mode=go=rX", *members, cwd=work)
     (work / f"{name}.sha256").write_text(checksums([work / name], work))
-    for file in name, f"{name}.sha256":
-        os.replace(work / file, OUT / file)
-    print(OUT / name)
+    for file in sorted(work.glob("skep[-_]*")):
+        print(file.replace(OUT / file.name))
     if glibc > PROMISED_GLIBC:
         print(f"This archive needs glibc {glibc[0]}.{glibc[1]}. For Debian 12 and Raspberry Pi OS 12, build it on Debian 12: "
               "see docs/reference/archive.md.", file=sys.stderr)
