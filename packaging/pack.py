@@ -7,13 +7,17 @@ C and C++ runtimes. Those come from SYSROOT, which tools/sysroot.sh has made. De
 SPDX-License-Identifier: Apache-2.0
 """
 import email
+import fnmatch
+import gzip
 import hashlib
+import json
 import os
 import pathlib
 import re
 import shutil
 import subprocess
 import sys
+import tarfile
 import tempfile
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -21,6 +25,10 @@ BUILD, SYSROOT, OUT = (pathlib.Path(path).resolve() for path in sys.argv[1:])
 USR = SYSROOT / "root/usr"
 # Always the machine's own: its NSS modules need them, and so do the drivers that were compiled on it.
 RUNTIME_PACKAGES = ("libc6", "libgcc-s1", "libstdc++6")
+# The packages whose code is in our own binaries: libraries of headers, containerd's .proto files, and what the static
+# program skep-log links. These are patterns, because some names have a version.
+COMPILED_IN = ("libboost1.*[0-9]-dev", "libcli11-dev", "libexpected-dev", "libtomlplusplus-dev", "libvalijson-dev",
+               "nlohmann-json3-dev", "golang-github-containerd-containerd-dev", "libc6-dev", "zlib1g-dev")
 PROMISED_GLIBC = (2, 36)
 # The last enumerator. It isn't asked of skepd, which may be built for another processor.
 FEATURE_LEVEL = re.search(r"enum class FeatureLevel[^}]* = (\d+),", (HERE / "../core/model/feature_level.hpp").read_text())[1]
@@ -90,13 +98,52 @@ def add_libraries(tree):
     return added
 
 
-def add_notices(tree, origins):
-    """Writes the list of versions, and copies the licences. `origins` has the package of each file."""
-    rows = [("# file", "package", "version", "source package", "sources that are compiled in")]
+def row_of(place, about):
+    """A row of versions.tsv. `about` has the fields of a Debian package."""
+    return (place, about["Package"], about["Version"], about.get("Source", about["Package"]),
+            about.get("Static-Built-Using", about.get("Built-Using", "-")))
+
+
+def find_compiled_in(pattern):
+    """The fields and the licence file of a package, from where the compiler has taken it."""
+    crossed = ARCHITECTURE != output("dpkg", "--print-architecture").strip()
+    for name in fnmatch.filter(PACKAGES, pattern) or [pattern]:
+        if crossed and name in PACKAGES:
+            return PACKAGES[name], USR / "share/doc" / name / "copyright"
+        if (licence := pathlib.Path("/usr/share/doc", name, "copyright")).exists():
+            return email.message_from_string(output("dpkg-query", "--status", name)), licence
+        for folder in BUILD.parent.glob(f"*/usr/share/doc/{name}"):  # see unpack_sources in tools/dev/packages.sh
+            source, version, *_ = gzip.decompress((folder / "changelog.Debian.gz").read_bytes()).decode().split()
+            return {"Package": name, "Version": version.strip("()"), "Source": source}, folder / "copyright"
+    sys.exit(f"can't find the licence of {pattern}, which COMPILED_IN lists")
+
+
+def add_licences_of_compiled_in(tree):
+    """Returns their rows of versions.tsv."""
+    rows = []
+    for about, licence in map(find_compiled_in, COMPILED_IN):
+        copy(licence, tree / "share/doc/skep/licenses" / about["Package"])
+        rows.append(row_of("(compiled in)", about))
+    return rows
+
+
+def rows_of_page():
+    locked = json.loads((HERE / "../web/package-lock.json").read_text())["packages"]
+    return [("(web page)", path.removeprefix("node_modules/"), about["version"], f"npm ({about['license']})", "-")
+            for path, about in locked.items() if path]
+
+
+def rows_of_proxy(tree):
+    with tarfile.open(tree / "lib/skep/plugins/proxy-image.tar.gz") as image, tarfile.open(fileobj=image.extractfile("layer.tar")) as layer:
+        return [row_of("(proxy image)", email.message_from_bytes(layer.extractfile(entry).read()))
+                for entry in layer if entry.name.startswith("var/lib/dpkg/status.d/")]
+
+
+def add_notices(tree, origins, embedded):
+    """Writes the list of versions, and copies the licences. `origins` has the package of each file; `embedded` has further rows."""
+    rows = [("# file", "package", "version", "source package", "sources that are compiled in"), *embedded]
     for file, name in sorted(origins.items()):
-        about = PACKAGES[name]
-        rows.append((str(file.relative_to(tree)), name, about["Version"], about.get("Source", name),
-                     about.get("Static-Built-Using", about.get("Built-Using", "-"))))
+        rows.append(row_of(str(file.relative_to(tree)), PACKAGES[name]))
         copy(USR / "share/doc" / name / "copyright", tree / "share/licenses" / name)
     (tree / "versions.tsv").write_text("".join("\t".join(row) + "\n" for row in rows))
     shutil.copytree("/usr/share/common-licenses", tree / "share/licenses/common-licenses")  # the others refer to these
@@ -118,9 +165,10 @@ def install(component, work):
 def pack(work):
     tree, version = work / "skep", (BUILD / "skep-version").read_text()
     install("node", work)
+    embedded = add_licences_of_compiled_in(tree) + rows_of_page() + rows_of_proxy(tree)
     output(HERE / "deb.sh", tree, SYSROOT, version, ARCHITECTURE, cwd=work)
     install("archive", work)
-    add_notices(tree, add_programs(tree) | add_libraries(tree))
+    add_notices(tree, add_programs(tree) | add_libraries(tree), embedded)
     contents = checksums(files_in(tree), tree)
     (tree / "SHA256SUMS").write_text(contents)
     glibc = needed_glibc(tree)

@@ -77,10 +77,16 @@ def test_every_binary_fits_the_processor_and_its_largest_pages(tree, binaries):
 
 
 def test_every_bundled_file_has_a_version_and_a_licence(tree, binaries):
-    rows = [line.split("\t") for line in (tree / "versions.tsv").read_text().splitlines()[1:]]
+    rows = [line.split("\t") for line in (tree / "versions.tsv").read_text().splitlines() if line[0] not in "#("]
     assert {tree / row[0] for row in rows} == {file for file in binaries if file.parent.name not in ("bin", "plugins")}
-    for _, package, version, *_ in rows:
-        assert version == Matching(r"^\d") and (tree / "share/licenses" / package).stat().st_size > 0
+    for _, name, version, *_ in rows:
+        assert version == Matching(r"^\d") and (tree / "share/licenses" / name).stat().st_size > 0
+
+
+def test_what_is_inside_other_files_has_a_version_too(tree):
+    for row in "(compiled in)\tlibvalijson-dev", "(compiled in)\tlibc6-dev", "(web page)\tpreact", "(proxy image)\thaproxy":
+        assert re.search(rf"^{re.escape(row)}\t\d", (tree / "versions.tsv").read_text(), re.M)
+    assert (tree / "share/doc/skep/licenses/nlohmann-json3-dev").stat().st_size > 0
 
 
 def test_both_debian_packages_depend_on_the_same_libraries():
