@@ -19,6 +19,7 @@ import subprocess
 import sys
 import tarfile
 import tempfile
+import time
 
 HERE = pathlib.Path(__file__).resolve().parent
 BUILD, SYSROOT, OUT = (pathlib.Path(path).resolve() for path in sys.argv[1:])
@@ -177,7 +178,8 @@ def pack(work):
     # `release` comes first, so that `skep machine` can read it without unpacking the rest.
     members = ["skep/release", *sorted(f"skep/{name}" for name in os.listdir(tree) if name != "release")]
     name = f"skep-{version}-linux-{ARCHITECTURE}.tar.gz"
-    output("tar", "-cf", name, "-Ipigz", "--sort=name", "--owner=root:0", "--group=root:0", "--mode=go=rX", *members, cwd=work)
+    output("tar", "-cf", name, "-Ipigz -n", "--sort=name", "--owner=root:0", "--group=root:0", "--mode=go=rX,g-s",
+           f"--mtime=@{os.environ['SOURCE_DATE_EPOCH']}", *members, cwd=work)
     (work / f"{name}.sha256").write_text(checksums([work / name], work))
     for file in sorted(work.glob("skep[-_]*")):
         print(file.replace(OUT / file.name))
@@ -188,6 +190,7 @@ def pack(work):
 
 if __name__ == "__main__":
     os.environ["LC_ALL"] = "C.UTF-8"  # readelf's output is parsed
+    os.environ.setdefault("SOURCE_DATE_EPOCH", str(int(time.time())))  # the date of all packed files; dpkg-deb reads it too
     OUT.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=OUT) as folder:
         pack(pathlib.Path(folder))

@@ -61,6 +61,7 @@ soak() {
   case $name in
     cluster) command=(out/bin/skep_sim_cluster --seeds "${1:-10000}") ;;
     two_writers) command=(out/bin/skep_sim_cluster volumes --seeds "${1:-10000}") ;;
+    release) exec bash tests/soak/release.sh ;;  # it makes its own builds, and needs the network
     raft) command=(out/bin/skep_sim --seeds "${1:-100000}") ;;
     updates) command=(out/bin/skep_sim_updates --seeds "${1:-100000}") ;;
     managers) command=("${pytest[@]}" tests/nodes/test_chaos.py -k three_managers --rounds=50 "$@") ;;

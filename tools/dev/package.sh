@@ -1,4 +1,4 @@
-# How ./dev makes the Debian packages and the archives, and builds for another architecture in out/ARCH.
+# How ./dev makes the Debian packages, the archives and a release, and builds for another architecture in out/ARCH.
 # SPDX-License-Identifier: Apache-2.0
 
 # package [--arch ARCH]
@@ -20,6 +20,37 @@ package() {
     make_proxy_image "$architecture" "$folder/plugins"
   fi
   packaging/pack.py "$folder" "out/sysroot-$architecture" out/package
+}
+
+# Runs `package` for both architectures so that the result depends only on the commit and on Debian's packages: in a
+# fresh copy of the commit, at a fixed path, with a fixed environment (decision 0145).
+release() {
+  (($# == 0)) || die "release takes no arguments"
+  local work=$PWD/out/release-build changes kept archive
+  changes=$(git status --porcelain --untracked-files=normal)
+  [[ -z $changes ]] || die "a release is made from a commit, so commit or remove these changes first:"$'\n'"$changes"
+  [[ $system == "debian 12 "* ]] || die "a release must run on Debian 12, so build it there: sudo tools/debian_root.sh bookworm ./dev release"
+  # sudo doesn't work under bwrap, so everything is installed now.
+  install_missing "$build_packages$page_packages$cross_packages$packaging_packages
+building at the same path on every machine: bubblewrap"
+  umask 022
+  rm -rf "$work" out/release
+  mkdir -p "$work"
+  git archive HEAD | tar -xC "$work" --touch --no-same-permissions
+  # These are what the downloads and the compiler cache need.
+  mapfile -t kept < <(env | grep -iE '^(HOME|TERM|\w+_proxy|APT_CONFIG|NODE_EXTRA_CA_CERTS|(SSL_CERT|npm_config|CCACHE)_\w+)=')
+  env -i "${kept[@]}" PATH="/usr/bin:$PATH" LC_ALL=C.UTF-8 SOURCE_DATE_EPOCH="$(git log -1 --no-show-signature --format=%ct)" \
+    bwrap --dev-bind / / --tmpfs /usr/src --bind "$work" /usr/src/skep --chdir /usr/src/skep \
+    sh -c './dev package --arch amd64 && ./dev package --arch arm64'
+
+  for archive in "$work"/out/package/*.tar.gz; do
+    tar -xOf "$archive" skep/versions.tsv >"${archive%.tar.gz}.versions.tsv"
+  done
+  (cd "$work/out/package" && sha256sum -- *.deb *.tar.gz *.tsv >SHA256SUMS)
+  mv "$work/out/package" out/release
+  rm -rf "$work"
+  say "the release is in out/release"
+  cat out/release/SHA256SUMS
 }
 
 # make_proxy_image ARCH FOLDER: puts the image of the HTTPS proxy, with Debian's current HAProxy, beside the drivers in FOLDER.
