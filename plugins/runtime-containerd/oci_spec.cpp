@@ -278,8 +278,11 @@ json user_mount(const json& mount) {
   }
   check_mount_in_proc(target, mount.value("source", std::string()));
   if (type == "bind") {
-    std::vector<std::string> options = {mount.value("non_recursive", false) ? "bind" : "rbind",
-                                        mount.value("propagation", std::string("rprivate")), mode};
+    const bool recursive = !mount.value("non_recursive", false);
+    std::string propagation = mount.value("propagation", std::string("rprivate"));
+    // With a recursive propagation such as "rprivate", crun would bind recursively too.
+    if (!recursive && propagation.starts_with('r')) propagation.erase(0, 1);
+    std::vector<std::string> options = {recursive ? "rbind" : "bind", propagation, mode};
     if (mode == "ro" && !mount.value("writable_below", false))
       options.push_back(recursive_read_only());
     return oci_mount(target, "bind", mount.at("source").get<std::string>(), options);
@@ -458,11 +461,12 @@ json linux_field(const json& request) {
                                     request.at("id").get<std::string>()}};
   field["resources"]["devices"] = device_rules(request.value("privileged", false));
   add_devices(request, field);
-  // A mount with shared propagation requires shared propagation on the container's root too. By
-  // default, runc makes all of a container's mounts slaves of the host's mounts.
+  // A mount with shared or slave propagation requires the same of the container's root. Shared
+  // serves both. By default, runc makes the root a slave, but crun makes it private.
   for (const json& mount : request.value("mounts", json::array())) {
-    if (mount.value("propagation", std::string()).ends_with("shared"))
-      field["rootfsPropagation"] = "shared";
+    const std::string propagation = mount.value("propagation", std::string());
+    if (propagation.ends_with("shared")) field["rootfsPropagation"] = "shared";
+    if (propagation.ends_with("slave")) field.emplace("rootfsPropagation", "rslave");
   }
   if (!request.value("privileged", false)) {
     field["maskedPaths"] = masked_paths();

@@ -8,7 +8,7 @@ import os
 
 import pytest
 
-from harness import BUSYBOX, node1
+from harness import BUSYBOX, HTTPD, eventually, node1
 
 pytestmark = pytest.mark.cluster(1)
 
@@ -41,6 +41,15 @@ def test_a_command_that_cannot_start_has_the_exit_code_of_a_shell():
 def test_an_impossible_setting_is_the_clients_error(setting):
     container = node1.docker(f"create {setting} {BUSYBOX} true")
     assert node1.api.call("POST", f"/containers/{container}/start")[0] == 400
+
+
+def test_a_slave_bind_gets_later_mounts_and_a_flat_bind_gets_none():
+    node1.shell("mkdir -p /run/top/early /run/top/late && mount -t tmpfs none /run/top/early && touch /run/top/early/file")
+    bind = "--mount type=bind,src=/run/top,dst"
+    node1.skep(f"service create --name binds {bind}=/m/slave,bind-propagation=rslave {bind}=/m/flat,bind-recursive=disabled -d {HTTPD}")
+    eventually(lambda: node1.running("binds"))
+    node1.shell("mount -t tmpfs none /run/top/late && touch /run/top/late/file")
+    assert node1.exec(node1.container("binds"), "echo /m/*/*/file") == "/m/slave/early/file /m/slave/late/file"
 
 
 def test_a_running_container_keeps_its_runtime_when_the_setting_changes():
