@@ -69,22 +69,41 @@ RootLayers layers_of(const snapshots::PrepareSnapshotResponse& snapshot) {
   return layers;
 }
 
-// Many programs detect a container by the file /.dockerenv. It is created in the writable layer
-// instead of mounted, because some images remove it.
-void write_dockerenv(const snapshots::PrepareSnapshotResponse& snapshot) {
+// The folder that takes the container's changes to its files. Empty if they go to a block device.
+std::string writable_layer(const snapshots::PrepareSnapshotResponse& snapshot) {
   constexpr std::string_view kUpper = "upperdir=";
   for (const auto& mount : snapshot.mounts()) {
-    std::string layer = mount.type() == "bind" ? mount.source() : "";
+    if (mount.type() == "bind") return mount.source();
     for (const std::string& option : mount.options()) {
-      if (option.starts_with(kUpper)) layer = option.substr(kUpper.size());
-    }
-    if (layer.empty()) continue;  // a block device
-    if (mknod((layer + "/.dockerenv").c_str(), S_IFREG | 0755, 0) != 0 && errno != EEXIST) {
-      const int error = errno;
-      throw Failure(error == ENOSPC ? SKEP_E_EXHAUSTED : SKEP_E_INTERNAL,
-                    "can't create /.dockerenv: " + std::generic_category().message(error));
+      if (option.starts_with(kUpper)) return option.substr(kUpper.size());
     }
   }
+  return {};
+}
+
+// Checks the result of the system call that has created `path`, which may have existed already.
+void check_created(int result, const char* path) {
+  const int error = errno;
+  if (result == 0 || error == EEXIST) return;
+  throw Failure(
+      error == ENOSPC ? SKEP_E_EXHAUSTED : SKEP_E_INTERNAL,
+      std::string("can't create ") + path + ": " + std::generic_category().message(error));
+}
+
+// Many programs detect a container by the file /.dockerenv. It is created in the writable layer
+// instead of mounted, because some images remove it.
+void write_dockerenv(const std::string& layer) {
+  if (layer.empty()) return;
+  check_created(mknod((layer + "/.dockerenv").c_str(), S_IFREG | 0755, 0), "/.dockerenv");
+}
+
+// Makes /dev a real folder, whatever the image has there. crun before 1.28 would follow a symlink,
+// and create the container's devices in any folder of the node (CVE-2026-47766).
+void make_dev_folder(const std::string& layer) {
+  if (layer.empty()) return;
+  const std::string folder = layer + "/dev";
+  if (fs::is_symlink(folder)) fs::remove(folder);
+  check_created(mkdir(folder.c_str(), 0755), "/dev");
 }
 
 // runc before 1.1.8 ignores a tmpfs's mode option, and copies the mode of the mount point instead.
@@ -289,7 +308,7 @@ void Containers::prepare_snapshot(Draft& draft) {
   }
   draft.has_snapshot = true;
   draft.snapshot = *snapshot;
-  write_dockerenv(draft.snapshot);
+  write_dockerenv(writable_layer(draft.snapshot));
 }
 
 void Containers::populate_mounts(const Draft& draft) {
@@ -374,6 +393,7 @@ void Containers::create_task(Draft& draft) {
   }
   request.set_terminal(draft.request.value("tty", false));
   const Streams streams = open_streams(draft.request);
+  make_dev_folder(writable_layer(draft.snapshot));  // `streams` now keeps `docker cp` out
   request.set_stdin(streams.in);
   request.set_stdout(streams.out);
   request.set_stderr(streams.err);

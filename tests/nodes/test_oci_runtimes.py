@@ -5,6 +5,7 @@ ctest runs this file twice: with the machine's own runtime, and under tests/with
 SPDX-License-Identifier: Apache-2.0
 """
 import os
+import re
 
 import pytest
 
@@ -50,6 +51,16 @@ def test_a_slave_bind_gets_later_mounts_and_a_flat_bind_gets_none():
     eventually(lambda: node1.running("binds"))
     node1.shell("mount -t tmpfs none /run/top/late && touch /run/top/late/file")
     assert node1.exec(node1.container("binds"), "echo /m/*/*/file") == "/m/slave/early/file /m/slave/late/file"
+
+
+def test_a_symlink_at_dev_leads_no_device_to_the_node():
+    """CVE-2026-47766."""
+    container = node1.docker(f"create {BUSYBOX} test -c /dev/null")
+    layer = re.search("upperdir=([^,]+)", node1.run(f"ctr -n k8s.io snapshots mounts /mnt {container}"))[1]
+    node1.shell(f"mkdir -p /run/victim {layer}/run/victim && ln -sT /run/victim {layer}/dev")
+    node1.docker("start", container, check=False)
+    assert node1.run("ls /run/victim") == ""
+    assert node1.docker("wait", container) == "0"
 
 
 def test_a_running_container_keeps_its_runtime_when_the_setting_changes():
