@@ -57,6 +57,7 @@ void WorkerPool::serve() {
       if (!closed_) retire();  // once it is closed, the list belongs to the destructor
       return;
     }
+    if (idle_ == 0) all_busy_at_ = std::chrono::steady_clock::now();
     Job job = std::move(ready_.front());
     ready_.pop_front();
     lock.unlock();
@@ -78,6 +79,12 @@ void WorkerPool::serve() {
     if (unfinished_ == 0) {
       quiet_.notify_all();
       if (closed_) ready_changed_.notify_all();
+    }
+    // Idle threads take turns, so a trickle of jobs would keep all of them from timing out.
+    const bool is_spare = idle_ > 0 && std::chrono::steady_clock::now() - all_busy_at_ > idle_max_;
+    if (is_spare && ready_.empty() && !closed_) {
+      retire();
+      return;
     }
   }
 }

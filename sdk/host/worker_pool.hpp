@@ -1,8 +1,8 @@
 // A thread pool for blocking jobs. Jobs with the same key run in order, one at a time.
 //
 // A thread is added whenever a job is ready and no thread is idle, up to a limit; beyond that, jobs
-// queue. Jobs that wait for their key are set aside and occupy no thread. A thread that has been
-// idle for a while ends, so a burst of jobs doesn't cost memory for ever.
+// queue. Jobs that wait for their key are set aside and occupy no thread. A thread that hasn't
+// been needed for a while ends, so a burst of jobs doesn't cost memory for ever.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -56,6 +56,7 @@ class WorkerPool {
   std::vector<std::thread> threads_;
   std::thread retired_;  // the thread that ended last; the next to end joins it
   size_t idle_ = 0;
+  std::chrono::steady_clock::time_point all_busy_at_;  // when a job last took the last idle thread
   size_t unfinished_ = 0;
   bool closed_ = false;
 };
