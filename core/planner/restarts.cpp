@@ -51,7 +51,7 @@ class Restarts final : public Module {
     });
   }
 
-  void on_task(const store::View&, const Change<Task>& change) override {
+  void on_task(const store::View& view, const Change<Task>& change) override {
     const auto& [before, after] = change;
     const bool newly_unwanted =
         after && !after->wanted() && !(before && before->desired == after->desired);
@@ -76,6 +76,9 @@ class Restarts final : public Module {
                           (before->addresses != after->addresses ||
                            before->status.reserves_addresses != after->status.reserves_addresses);
     if (newly_ended || newly_unwanted || released) stopped_.insert(after->id);
+    if (before && before->status.state != TaskState::running &&
+        after->status.state == TaskState::running)
+      recheck_history(view, *after);
   }
 
   void decide(store::Draft& draft, model::WallTime now, Batch& batch) override {
@@ -91,6 +94,16 @@ class Restarts final : public Module {
   }
 
  private:
+  // Even with a history limit of 0, a slot that runs nothing keeps its last task. That task can go
+  // now that `started` runs in its slot.
+  void recheck_history(const store::View& view, const Task& started) {
+    const store::Row<model::Cluster> cluster = view.cluster();
+    if (!cluster || cluster->spec.task_history_limit != 0) return;
+    for (const store::Row<Task>& task : view.tasks_of_slot(started.service, started.slot)) {
+      if (task->ended() && !task->wanted()) stopped_.insert(task->id);
+    }
+  }
+
   void release_due(store::Draft& draft, model::WallTime now, Batch& batch) {
     for (const model::TaskId id : waiting_.due(draft, now, batch.deadlines)) {
       const store::Row<Task> task = draft.task(id);
