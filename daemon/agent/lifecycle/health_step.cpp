@@ -228,6 +228,8 @@ void set_health(StepContext& container, std::optional<health::State> state) {
 
 void note_no_result(StepContext& container, const Error& error) {
   if (says_no_process(error)) return;  // the container has just ended, or is paused
+  // Stopping a container cancels the probe that is in progress.
+  if (error.kind == ErrorKind::cancelled) return;
   const std::string text = std::string(health::kFailureBegins) + "has no result: " + error.message;
   if (std::exchange(container.probe_error, text).empty())
     base::log_warning("agent", container.config.name + ": " + text);

@@ -146,6 +146,14 @@ TEST_CASE_METHOD(CheckedNode, "a silent runtime or a full disk is reported, and 
   CHECK(shown().value().condition == Condition::healthy);
 }
 
+TEST_CASE_METHOD(CheckedNode, "a probe that was cancelled isn't reported") {
+  own.retries = 1;
+  run();
+  runtime.exec_start_outcome = fail(ErrorKind::cancelled, "the reason");
+  await_probes(2);
+  CHECK(status().error.empty());
+}
+
 TEST_CASE_METHOD(CheckedNode,
                  "a restarted agent keeps the count, and kills the probe that it left") {
   own.retries = 1000;
