@@ -38,10 +38,10 @@ class Damage(Exception):
 class Connection:
     """A session with the PostgreSQL of one node. Any error, also of a statement, is an OSError."""
 
-    def __init__(self, node):
+    def __init__(self, node, timeout_s=LIMIT_S):
         with socket_in(node.namespace) as client:
             client.connect(("127.0.0.1", 5432))
-            client.settimeout(LIMIT_S)  # an acknowledgement counts even if it comes after a pause
+            client.settimeout(timeout_s)  # an acknowledgement counts even if it comes after a pause
             self.stream = client.makefile("rwb")
         self.exchange(b"", struct.pack("!HH", 3, 0) + b"user\0postgres\0\0")
 
@@ -68,21 +68,22 @@ class Connection:
 class Client(threading.Thread):
     """Inserts rows whenever its node has a database."""
 
-    def __init__(self, node):
+    def __init__(self, node, interval_s=INSERT_INTERVAL_S, timeout_s=LIMIT_S):
         super().__init__(daemon=True)
         self.node, self.acknowledged, self.error = node, [], None
-        self.over = False
+        self.interval_s, self.timeout_s, self.over = interval_s, timeout_s, False
         self.start()
 
     def run(self):
-        keys = (f"{self.node}-{number}" for number in itertools.count())
+        keys = (f"{self.node}-{self.name}-{number}" for number in itertools.count())
         while not self.over:
             try:
-                connection = Connection(self.node)
-                for key in keys:
+                connection = Connection(self.node, self.timeout_s)
+                while not self.over:
+                    key = next(keys)
                     connection.query(f"INSERT INTO ledger VALUES ('{key}', repeat('x', 200))")
                     self.acknowledged.append(key)
-                    time.sleep(INSERT_INTERVAL_S)
+                    time.sleep(self.interval_s)
             except OSError as error:
                 self.error = error
                 time.sleep(0.2)
@@ -115,10 +116,15 @@ def suffering(node, fault):
         node.playground(UNDO[fault])
 
 
-def deploy(node, driver):
+def push_postgres():
+    """Pushes an image whose database has the clients' table. With `-c hba_file=/etc/hba.conf` it asks for no password."""
     images.push("postgres", config={"Healthcheck": None}, files={
-        "/etc/hba.conf": "local all all trust\nhost all all 127.0.0.1/32 trust\n",
+        "/etc/hba.conf": "local all all trust\nhost all all all trust\n",
         "/docker-entrypoint-initdb.d/ledger.sql": "CREATE TABLE ledger (key text PRIMARY KEY, filler text);\n"})
+
+
+def deploy(node, driver):
+    push_postgres()
     for one in NODES:
         one.skep("pull -q postgres")
         node1.set_availability(one, "active" if one == node else "pause", within_s=LIMIT_S)
