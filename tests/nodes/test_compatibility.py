@@ -101,6 +101,7 @@ def test_the_routes_for_https_keep_their_fields(node, tmp_path):
     node.post("/skep/v1/https/certificates/a.test/renew")
 
 
+@pytest.mark.endurance
 @pytest.mark.parametrize("recording", sorted(RECORDINGS.glob("*.tar.xz")), ids=lambda path: path.name)
 def test_the_data_folder_and_the_snapshot_of_a_release_are_read(new_cluster, recording):
     old, new = new_cluster(2, "--no-cluster")
