@@ -112,7 +112,7 @@ Result<Restic> Restic::open(const Json& repository, const std::string& folder,
       "exec ssh -o BatchMode=yes -o ServerAliveInterval=30 -o LogLevel=ERROR";
   if (repository.contains("SSHKey")) ssh += " -o IdentitiesOnly=yes -i SSHKey";
   if (repository.contains("KnownHosts")) ssh += " -o UserKnownHostsFile=KnownHosts";
-  SKEP_TRY(os::replace_file(folder + "/ssh", ssh + " \"$@\"\n", {.mode = 0700}));
+  SKEP_TRY(os::replace_file(folder + "/ssh", ssh + " \"$@\" 2>&3\n", {.mode = 0700}));
   return restic;
 }
 
@@ -122,6 +122,8 @@ Result<Restic::Process> Restic::start(const Words& words, int input, int output)
   for (const Words* more : {&options_, &words})
     command.arguments.insert(command.arguments.end(), more->begin(), more->end());
   command.environment = environment_;
+  // For ssh's errors. restic would relay them, but sometimes exits before it has.
+  command.more_files = {errors.get()};
   SKEP_TRY_ASSIGN(os::Child child, os::spawn(command));
   return Process{std::move(child), std::move(errors)};
 }
