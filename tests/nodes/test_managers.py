@@ -2,6 +2,8 @@
 
 SPDX-License-Identifier: Apache-2.0
 """
+import contextlib
+import pathlib
 import time
 
 import pytest
@@ -34,6 +36,30 @@ def managers():
         node.wait_for_managers(3)
         eventually(lambda: node.swarm()["ControlAvailable"])
     assert node3.swarm()["Managers"] == 3
+
+
+def count_sleeps(pid):
+    """How often each thread of the process has gone to sleep. A busy machine adds preemptions, which don't count."""
+    counts = {}
+    for status in pathlib.Path(f"/proc/{pid}/task").glob("*/status"):
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # the thread has ended
+            counts[status] = int(status.read_text().split("\nvoluntary_ctxt_switches:")[1].split()[0])
+    return counts
+
+
+def test_an_idle_manager_seldom_wakes_up():
+    """Regression: polling woke each manager 80 to 100 times a second. Raft's heartbeats need 10 to 30."""
+    pids = [node.pid() for node in ALL]
+
+    def check_two_seconds():
+        began, before = time.monotonic(), list(map(count_sleeps, pids))
+        time.sleep(2)
+        for pid, earlier in zip(pids, before):
+            wake_ups = sum(count - earlier.get(thread, 0) for thread, count in count_sleeps(pid).items())
+            assert wake_ups / (time.monotonic() - began) < 70
+        return True
+
+    eventually(check_two_seconds)  # the work of the promotions may not be over
 
 
 def test_a_write_through_a_follower_is_at_once_visible_on_the_other():
