@@ -1,24 +1,24 @@
 """What 1.x promises: the routes of /skep/v1, the data of earlier releases, and peers that know more fields.
 
 Never adapt these tests to a change of skep: they stand for users' scripts and disks. See docs/reference/compatibility.md.
-For each minor release, record its data with `tests/isolated.sh /usr/bin/python3 -B tests/nodes/test_compatibility.py`.
-The keys in such a recording belong to a playground that no longer exists.
+SKEP_EARLIER names the `skep` program of an earlier release, which then writes the data that this build must read. Without it, this
+build writes the data itself. No recording is kept in the repository, because a data folder holds private keys.
 
 SPDX-License-Identifier: Apache-2.0
 """
 import contextlib
 import json
+import os
 import pathlib
 import shutil
+import sys
 
 import pytest
 
 import fake_worker
 from acme import self_signed
-from harness import BUSYBOX, TREE, Cluster, eventually, run
-from test_clocks import preload_clock, restart
+from harness import BUSYBOX, SKEP, Cluster, eventually, run
 
-RECORDINGS = TREE / "tests/compatibility"
 STACK = f"""
 services:
   db:
@@ -102,8 +102,9 @@ def test_the_routes_for_https_keep_their_fields(node, tmp_path):
 
 
 @pytest.mark.endurance
-@pytest.mark.parametrize("recording", sorted(RECORDINGS.glob("*.tar.xz")), ids=lambda path: path.name)
-def test_the_data_folder_and_the_snapshot_of_a_release_are_read(new_cluster, recording):
+def test_a_copied_data_folder_and_a_snapshot_are_read(new_cluster, tmp_path):
+    recording = tmp_path / "recording.tar"
+    run(sys.executable, "-B", __file__, recording, env=os.environ | {"SKEP": os.environ.get("SKEP_EARLIER", SKEP)})
     old, new = new_cluster(2, "--no-cluster")
     old.playground("crash")
     shutil.rmtree(old.folder / "data")
@@ -131,10 +132,7 @@ def test_a_manager_serves_a_worker_whose_every_message_has_unknown_fields(new_cl
         assert manager.state_of(worker) == "ready"
 
 
-def record(node):
-    """The clock is set back, so that the certificates have long expired, and the test behaves the same in later years."""
-    preload_clock()
-    restart([node], days=-1000)
+def record(node, target):
     node.skep("swarm init --snapshot-interval 10 --advertise-addr", node.address)
     node.skep("secret create word -", input="sesame")
     node.post("/skep/v1/https/settings", {"PrivateDomains": ["test"]})
@@ -146,13 +144,12 @@ def record(node):
     node.skep("snapshot save --passphrase-file -", node.folder / "snapshot", input="a passphrase")
     answers = {path: {key: node.get(path)[key] for key in keys.split()} for path, keys in (RECORDED | RECORDED_OF_NODE).items()}
     (node.folder / "answers.json").write_text(json.dumps(answers, indent=1))
-    target = RECORDINGS / f"{node.get('/version')['Version']}.tar.xz"
     node.stop_skepd()
-    run("tar", "-cJSf", target, "-C", node.folder, "--exclude=raft.ballast", "data", "snapshot", "answers.json")
+    run("tar", "-cSf", target, "-C", node.folder, "--exclude=raft.ballast", "data", "snapshot", "answers.json")
 
 
 if __name__ == "__main__":
     try:
-        record(Cluster(1, "--no-cluster")[1])
+        record(Cluster(1, "--no-cluster")[1], sys.argv[1])
     finally:
         Cluster.remove()
