@@ -178,7 +178,7 @@ void Volumes::read_all() {
     // With names-lead-out, volumes have no such file.
     const json args = wrong("names-lead-out") ? json::object() : json::parse(file, nullptr, false);
     if (args.is_discarded() && wrong("half-made-after-a-crash")) continue;
-    if (!wrong("remembers-nothing")) volumes_[name] = {name, args, {}, {}, true};
+    if (!wrong("remembers-nothing")) volumes_[name] = {name, args, {}, /*forgotten=*/true};
   }
 }
 
