@@ -275,7 +275,7 @@ TEST_CASE("services, nodes, tasks, swarm and networks survive a round trip") {
                       "m",
                       "non-zero exit (1)",
                       model::ContainerStatus{std::string(64, 'c'), 12, 1}};
-  task.spec = service.spec.task;
+  task.spec = service.spec->task;
   CHECK(parse_value<TaskView>(task_to_json(task)).value() == task);
 
   SwarmView swarm;
