@@ -23,7 +23,8 @@ KINDS = OF_PROCESSES | {"process", "nft", "bpf", "link", "route", "neighbour", "
                         "file", "row"}
 VARYING = re.compile(r"[0-9a-z]{25,}|(?<=\bsk[a-z])[0-9a-f]{8,}|[0-9a-f]{12,}|\d+")
 
-# Each line has a kind, then a name. The data in volumes is the user's, and a bundle is containerd's.
+# Each line has a kind, then a name. It leaves out the user's data in volumes, the rotated logs of running containers,
+# PostgreSQL's changing processes, and bundles, which containerd removes at its next start.
 LOOK = r"""
 for kind in containers snapshots leases content images; do
   ctr -n k8s.io $kind ls | awk -v kind=$kind 'NR > 1 {print kind, $1}'
@@ -31,7 +32,8 @@ done
 ps -eo comm= | grep -vxE 'ps|grep|sed|postgres' | sed 's/^/process /'
 findmnt -rn -o TARGET | sed 's/^/mount /'
 find /sys/fs/cgroup -type d -path "*/skep/$(hostname)/*" -printf 'cgroup %P\n'
-find "$0/run" "$0/data" /run/containerd \( -path '*/volumes/*/*' -o -name io.containerd.runtime.v2.task \) -prune \
+find "$0/run" "$0/data" /run/containerd \
+  \( -path '*/volumes/*/*' -o -name '*-json.log.*' -o -name io.containerd.runtime.v2.task \) -prune \
   -o ! -path '*/backup-cache/*' -printf 'file %p\n' -o -type f -printf 'file in backup-cache\n'
 for namespace in /proc/1/ns/net $(findmnt -rn -t nsfs -o TARGET | grep -F "$0/"); do
   nsenter --net=$namespace bash -eo pipefail -c '
@@ -104,10 +106,15 @@ def take(node, listing):
 
 def tolerance(kind, name, before):
     """By how much a count may grow without a leak."""
+    if (kind, name) == ("memory", "skepd"):
+        # SQLite's cache fills up to 2 MiB. The raft log's length and the allocator's free pages vary by about as much.
+        # In 80 minutes, a leak of 1 KiB for each write to the store is far above this.
+        return 4096
     if kind == "memory":
-        return 4096 if name == "skepd" else 512 + before // 10
-    if kind == "thread" and name == "skepd":
-        return 2
+        return 512 + before // 10  # glibc keeps the heap and the stacks of the busiest moment.
+    if kind == "thread":
+        # A driver's thread stays for ten seconds after a periodic call, and gRPC adds a few at its busiest moment.
+        return {"skepd": 6, "skep-plugin-host": 2}.get(name, 0)
     if (kind, name) == ("file", "in backup-cache"):
         return 30  # restic caches about eight files for each backup, and partial ones are kept beside the complete ones.
     if (kind, name) == ("nft", "chain skep_vxlan_# closed"):

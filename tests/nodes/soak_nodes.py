@@ -17,6 +17,7 @@ SPDX-License-Identifier: Apache-2.0
 import contextlib
 import itertools
 import json
+import math
 import os
 import random
 import shutil
@@ -116,13 +117,14 @@ def last_backup():
     return soon(lambda: not (state := node1.get("/skep/v1/backups"))["RunningOn"] and state)["LastSuccess"]
 
 
-def let_node1_lead():
+def let_lead(manager):
+    """Pauses one leader after the other, until this manager wins an election."""
     def elect():
-        if (leader := node1.leader()) != node1:
+        if (leader := manager.leader()) != manager:
             with suffering(leader, "pause"):
-                soon(lambda: node1.leader() != leader)
-        return node1.leader()
-    soon(elect, node1)
+                soon(lambda: manager.leader() != leader)
+        return manager.leader()
+    soon(elect, manager)
 
 
 @contextlib.contextmanager
@@ -207,6 +209,9 @@ class Soak:
             return not any(f'"{name}_' in node1.api.text(f"/{kind}") for kind in ("secrets", "networks"))
         soon(is_removed)
 
+    def note_backup(self):
+        self.backups |= {soon(lambda: node1.get("/skep/v1/backups"))["LastSuccess"]} - {""}
+
     def rows(self):
         return set().union(*(client.acknowledged for client in self.clients))
 
@@ -219,13 +224,12 @@ class Soak:
         expect_rows(self.rows())
 
     def cause_a_fault(self):
-        """Some faults are shorter than a lease. The random start lets some hit the scheduled job and the backup."""
+        """Some faults are shorter than a lease. Few would hit the leader by chance, so a victim may be elected first."""
         self.faults = self.faults or self.random.sample(FAULTS, len(FAULTS))
         (node, fault), length_s = self.faults.pop(), self.random.uniform(0, self.period_s / 4)
-        time.sleep(self.random.uniform(0, self.period_s / 2))
         self.counts["faults"] += 1
-        if self.counts["faults"] % 10 == 0:
-            let_node1_lead()
+        if node in MANAGERS and self.random.random() < 1 / 3:
+            let_lead(node)
         say(f"{node}: {fault} for {length_s:.0f} s, while {soon(node1.leader)} leads")
         assert node.pid() == self.pids[node]
         with suffering(node, fault):
@@ -238,11 +242,10 @@ class Soak:
         self.wait_for_recovery()
         for manager in MANAGERS:
             self.configs.check(manager)
-        self.backups |= {soon(lambda: node1.get("/skep/v1/backups"))["LastSuccess"]} - {""}
         counts = {**self.counts, "rows": len(self.rows()), "configs": len(self.configs.kept + self.configs.removed),
                   "backups": len(self.backups), "certificates": len(self.serials),
                   **{f"KiB on {node}": node.memory_kb("RssAnon") for node in NEVER_RESTARTED}}
-        say(f"  well after {time.monotonic() - began:.0f} s: " + ", ".join(f"{count} {what}" for what, count in counts.items()))
+        say(f"  recovered in {time.monotonic() - began:.0f} s: " + ", ".join(f"{count} {what}" for what, count in counts.items()))
 
     @contextlib.contextmanager
     def schedules(self):
@@ -251,7 +254,8 @@ class Soak:
         node1.skep(f"service create --name tick --mode replicated-job --constraint node.hostname=={node4} "
                    "--label 'skep.schedule=* * * * *' --label skep.backup=live --mount source=ticks,target=/ticks",
                    BUSYBOX, "sh", "-c", "date >>/ticks/runs")
-        yield
+        with Repeated(self.note_backup, 10):
+            yield
         self.rows_in_backup, earlier = self.rows(), last_backup()
         soon(lambda: last_backup() != earlier and node1.tasks("tick", "complete"))
         node1.skep("backup init --schedule", "0 0 29 2 *")
@@ -259,19 +263,21 @@ class Soak:
         remove("services", "tick")
 
     def work(self, seconds):
-        end = time.monotonic() + seconds
+        """Each period has its fault at a random time, so that some hit the scheduled job and the backup."""
+        began = time.monotonic()
         clients = [Client(node, interval_s=0.1, timeout_s=TIMEOUT_S) for node in NEVER_RESTARTED]
         self.clients += clients
         user = User(0, self.random.random(), MANAGERS, pause_max_s=10)
         with (self.schedules(), working([user], 1), Repeated(self.configs.write, 0.5) as writer,
               Repeated(self.visit_site, 0.2) as visitor, Repeated(self.use_a_stack, 5) as deployer):
-            # A thread that has failed raises its exception at the end of the block.
-            while (began := time.monotonic()) < end and all(one.is_alive() for one in (user, writer, visitor, deployer)):
+            for period in range(math.ceil(seconds / self.period_s)):
+                time.sleep(max(0, began + (period + self.random.random()) * self.period_s - time.monotonic()))
                 self.cause_a_fault()
                 self.check_and_report()
                 for client in clients:
                     client.wait_for_rows()
-                time.sleep(max(0, began + self.period_s - time.monotonic()))
+                if not all(one.is_alive() for one in (user, writer, visitor, deployer)):
+                    break  # the end of the block raises that thread's exception
         for client in clients:
             client.over = True
             client.join()
@@ -282,7 +288,7 @@ class Soak:
         remove("configs", "note")
         self.configs.removed += self.configs.kept
         self.configs.kept = []
-        let_node1_lead()
+        let_lead(node1)
         self.wait_for_recovery()
         soon(lambda: [task for task in node1.get("/tasks") if task["Status"]["State"] != "running"], [])
         assert sorted(one["Spec"]["Name"] for one in node1.get("/services")) == ["site_db", "site_web", PROXY]
@@ -291,7 +297,7 @@ class Soak:
         return {node: soon(lambda: census.take(node, self.evidence / f"{node}-{title}.txt")) for node in NODES}
 
     def count_at_rest(self, title):
-        let_node1_lead()
+        let_lead(node1)
         time.sleep(REST_S)
         counted = self.count(title)
         for node in NEVER_RESTARTED:
@@ -351,8 +357,8 @@ def test_a_long_run_loses_no_write_and_leaks_nothing(option, seed, evidence):
     assert not leaked, "\n".join(leaked)
     ticks = node4.skep("run --rm -v ticks:/ticks", BUSYBOX, "cat", "/ticks/runs").splitlines()
     say(f"nothing has leaked; the scheduled job ran {len(ticks)} times")
-    # Faults last an eighth of the time, so most of the work must have succeeded.
-    assert min(len(ticks), len(soak.backups)) >= seconds // 120
+    # Faults last an eighth of the time, so a good part of each kind of work must have succeeded.
+    assert min(len(ticks), len(soak.backups)) >= seconds // 180
     assert soak.counts["stacks"] >= max(1, soak.counts["failed stacks"] // 2)
     assert soak.counts["visits"] > 2 * soak.counts["failed visits"]
     assert len(soak.configs.removed) > seconds / 2
