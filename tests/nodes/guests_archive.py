@@ -43,6 +43,15 @@ def test_a_bare_machine_runs_containers_with_the_bundled_programs(one):
 
 
 @after(test_a_bare_machine_runs_containers_with_the_bundled_programs)
+def test_the_machines_crun_is_used_with_systemd_and_apparmor(one):
+    assert one.get("/info")["DefaultRuntime"] == "crun"
+    assert one.exec(one.container("web"), "cat /proc/self/attr/current /proc/1/attr/current").count("(enforce)") == 2
+    assert one.get(f"/containers/{one.container('web')}/stats?stream=0")["memory_stats"]["usage"] > 0
+    hog = one.docker(f"run -d -m 16m {HTTPD} tail /dev/zero")
+    assert (one.docker("wait", hog), one.inspect(hog)["State"]["OOMKilled"]) == ("137", True)
+    one.docker("rm", hog)
+
+
 def test_the_bundled_acme_client_and_proxy_serve_a_site(one, tmp_path):
     assert "uacme" in bundled(one)
     one.shell(f"echo {one.address} shop.test >>/etc/hosts")

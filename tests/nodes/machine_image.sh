@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # machine_image.sh SYSTEM: makes out/machines/SYSTEM, with the `disk`, `kernel` and `initrd` that machines.py boots.
 #
-#   debian12, debian13   bare servers: systemd, sshd, sudo and AppArmor, but no containerd
+#   debian12, debian13   bare servers: systemd, sshd, sudo and AppArmor, but no containerd; debian13 has crun
 #   arm64                debian12 for that architecture
 #   packaged             this machine's release, with what the .deb in out/package depends on, but without skep
 #
@@ -16,7 +16,7 @@ suite=bookworm architecture=amd64
 packages='systemd-sysv systemd-resolved udev dbus libpam-systemd kmod iproute2 openssh-server sudo apparmor'
 case ${1-} in
   debian12) ;;
-  debian13) suite=trixie ;;
+  debian13) suite=trixie packages+=' crun' ;;
   arm64) architecture=arm64 ;;
   packaged)
     suite=$(source /etc/os-release && echo "$VERSION_CODENAME")
