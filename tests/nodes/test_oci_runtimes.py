@@ -36,9 +36,15 @@ def test_a_command_that_cannot_start_has_the_exit_code_of_a_shell():
         node1.docker(f"exec box {command}", status=status, fails=reason)
 
 
-@pytest.mark.parametrize("setting", ["-u 4294967295", "-v /tmp:/proc", "--tmpfs /proc/sys", "-v /etc/passwd:/etc",
-                                     "-w /etc/passwd", "--sysctl net.no_such=1", "--ulimit nofile=4000000000",
-                                     "--cpuset-cpus 99999"])
+def test_what_only_runc_would_refuse_is_refused_at_creation():
+    node1.docker(f"create -u 4294967295 {BUSYBOX} true", fails="between 0 and 2147483647")
+    for mount in ("-v /tmp:/proc", "--tmpfs /proc/sys"):
+        node1.docker(f"create {mount} {BUSYBOX} true", fails="is in /proc")
+    assert node1.docker(f"run --rm -v /etc/hostname:/proc/uptime {BUSYBOX} cat /proc/uptime") == node1.name
+
+
+@pytest.mark.parametrize("setting", ["-v /etc/passwd:/etc", "-w /etc/passwd", "--sysctl net.no_such=1",
+                                     "--ulimit nofile=4000000000", "--cpuset-cpus 99999"])
 def test_an_impossible_setting_is_the_clients_error(setting):
     container = node1.docker(f"create {setting} {BUSYBOX} true")
     assert node1.api.call("POST", f"/containers/{container}/start")[0] == 400
@@ -54,7 +60,7 @@ def test_a_slave_bind_gets_later_mounts_and_a_flat_bind_gets_none():
 
 
 def test_a_symlink_at_dev_leads_no_device_to_the_node():
-    """CVE-2026-47766."""
+    """CVE-2026-47766 of crun. runc 1.1.5 creates symlinks there, such as `ptmx`."""
     container = node1.docker(f"create {BUSYBOX} test -c /dev/null")
     layer = re.search("upperdir=([^,]+)", node1.run(f"ctr -n k8s.io snapshots mounts /mnt {container}"))[1]
     node1.shell(f"mkdir -p /run/victim {layer}/run/victim && ln -sT /run/victim {layer}/dev")
