@@ -6,6 +6,7 @@
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/cancellation_signal.hpp>
 #include <boost/asio/co_spawn.hpp>
+#include <boost/asio/dispatch.hpp>
 #include <exception>
 #include <list>
 #include <utility>
@@ -50,11 +51,15 @@ void CoroutineGroup::start(boost::asio::awaitable<void> body) {
 
 void CoroutineGroup::cancel() {
   state_->cancelled = true;
-  // Advance first: a coroutine may finish and leave the list during emit().
-  for (auto next = state_->members.begin(); next != state_->members.end();) {
-    const auto member = next++;
-    member->emit(boost::asio::cancellation_type::terminal);
-  }
+  // While the loop isn't running, Boost 1.81 would post each signal by a raw pointer, which dangles
+  // if its coroutine finishes first. On the loop, dispatch() calls the function at once.
+  boost::asio::dispatch(state_->loop, [state = state_] {
+    // Advance first: a coroutine may finish and leave the list during emit().
+    for (auto next = state->members.begin(); next != state->members.end();) {
+      const auto member = next++;
+      member->emit(boost::asio::cancellation_type::terminal);
+    }
+  });
 }
 
 boost::asio::awaitable<void> CoroutineGroup::done() {

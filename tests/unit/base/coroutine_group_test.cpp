@@ -84,6 +84,15 @@ TEST_CASE_METHOD(WaitingGroup, "a coroutine that misses the deadline may outlive
   CHECK(finished);
 }
 
+// The signal was used after it was freed, which only AddressSanitizer notices reliably.
+TEST_CASE_METHOD(WaitingGroup,
+                 "a coroutine may finish before a cancellation from outside the loop") {
+  release.notify();
+  group->cancel();
+  loop.run();
+  CHECK(finished);
+}
+
 TEST_CASE("a guarded callback does nothing once its group is cancelled or destroyed") {
   boost::asio::io_context loop;
   auto group = std::make_unique<CoroutineGroup>(loop.get_executor());
