@@ -5,6 +5,7 @@
 // everything. Only a complete backup is followed by pruning. repository.cpp describes the layout.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/core.h>
+#include <fnmatch.h>
 
 #include <algorithm>
 #include <filesystem>
@@ -62,6 +63,12 @@ std::string volume_title(const Json& volume) {
   return "volume " + text_at(volume, "/Name") + (hostname.empty() ? "" : " of " + hostname);
 }
 
+// Whether the entry's node answers that it has no such volume, or only the spare copy of a move.
+bool is_gone(const Daemon& daemon, const Json& volume) {
+  const auto site = volume_on(daemon, text_at(volume, "/Node"), text_at(volume, "/Name"));
+  return site && (!site->exists() || site->kind == VolumeSite::Kind::spare);
+}
+
 // Adds the volumes of `node` that have the label themselves. What a service says comes first.
 Status add_labelled_volumes(const Daemon& daemon, const Json& node, Json& volumes) {
   SKEP_TRY_ASSIGN(const std::string filter, filters_value({"label=skep.backup"}));
@@ -91,6 +98,55 @@ Status add_labelled_volumes(const Daemon& daemon, const Json& node, Json& volume
     (*known)["Labelled"] = true;
   }
   return {};
+}
+
+// Volumes of a service whose names the managers may know only while a task has them.
+struct VolumePattern {
+  std::string service;
+  std::string names;  // for fnmatch(): "data-{{.Task.Slot}}" becomes "data-*"
+  std::string method;
+};
+
+// Returns the patterns for which the `services` ask for backups: one for each mount whose source is
+// a template, and one for the anonymous volumes that a global service or job keeps.
+std::vector<VolumePattern> volume_patterns(const Json& services) {
+  std::vector<VolumePattern> patterns;
+  for (const Json& service : services) {
+    const Json& spec = value_at(service, "/Spec");
+    const auto add = [&](const std::string& names, std::string method) {
+      if (method.empty()) method = text_at(spec, "/Labels/skep.backup");
+      if (!method.empty() && method != "off")
+        patterns.push_back({text_at(spec, "/Name"), names, method});
+    };
+    for (const Json& mount : array_at(spec, "/TaskTemplate/ContainerSpec/Mounts")) {
+      const std::string source = text_at(mount, "/Source");
+      const size_t begin = source.find("{{"), end = source.rfind("}}");
+      if (begin == source.npos || end == source.npos) continue;
+      add(source.substr(0, begin) + "*" + source.substr(end + 2),
+          text_at(mount, "/VolumeOptions/Labels/skep.backup"));
+    }
+    const Json& mode = value_at(spec, "/Mode");
+    if ((mode.contains("Global") || mode.contains("GlobalJob")) &&
+        text_at(spec, "/Labels/skep.anonymous-volumes") == "keep")
+      add(text_at(spec, "/Name") + ".*.anon-*", "");
+  }
+  return patterns;
+}
+
+// Returns the entry that saves the previous backup's volume `old` again, or null if none of its
+// services has a pattern for it.
+Json entry_by_pattern(const Json& old, const std::vector<VolumePattern>& patterns) {
+  const Json& services = array_at(old, "/Services");
+  for (const VolumePattern& pattern : patterns) {
+    if (std::find(services.begin(), services.end(), Json(pattern.service)) == services.end() ||
+        ::fnmatch(pattern.names.c_str(), text_at(old, "/Name").c_str(), 0) != 0)
+      continue;
+    Json entry = {{"Method", pattern.method}, {"Services", services}, {"Replicas", Json::array()}};
+    for (const std::string key : {"Name", "Kind", "Node", "Hostname", "Stack"})
+      entry[key] = text_at(old, "/" + key);
+    return entry;
+  }
+  return nullptr;
 }
 
 // Fails if a restore of `volume` is unfinished. Its mix of old and restored data must not become the
@@ -172,7 +228,8 @@ class BackupRun {
   explicit BackupRun(const BackupJob& job) : job_(job) {}
 
   Result<Json> make() {
-    SKEP_TRY_ASSIGN(const Json survey, survey_volumes(job_.daemon));
+    SKEP_TRY_ASSIGN(Json survey, survey_volumes(job_.daemon));
+    SKEP_TRY(add_remembered_volumes(survey));
     std::set<std::string> labelled;
     for (const Json& volume : array_at(survey, "/Volumes")) {
       if (flag_at(volume, "/Labelled") && !array_at(volume, "/Services").empty() &&
@@ -363,6 +420,33 @@ class BackupRun {
     return {};
   }
 
+  // Adds the previous backup's volumes that the managers can no longer name, such as the share of a
+  // slot that was scaled away, as long as they exist and their services ask for backups.
+  Status add_remembered_volumes(Json& survey) {
+    SKEP_TRY_ASSIGN(const Json services, job_.daemon.get("/services"));
+    const std::vector<VolumePattern> patterns = volume_patterns(services);
+    if (patterns.empty()) return {};
+    // A damaged backup must not prevent all later ones.
+    if (const Status read = read_previous(); !read)
+      note_failure("the volumes that only the previous backup names", read.error().message);
+    Json& volumes = survey["Volumes"];
+    const Json& nodes = array_at(survey, "/Nodes");
+    for (const Json& old : array_at(previous_, "/Volumes")) {
+      const Json entry = entry_by_pattern(old, patterns);
+      const auto is_same = [&](const Json& one) { return is_same_volume(old, one); };
+      if (entry.is_null() || std::any_of(volumes.begin(), volumes.end(), is_same)) continue;
+      const auto node = std::find_if(nodes.begin(), nodes.end(), [&](const Json& one) {
+        return text_at(one, "/ID") == text_at(old, "/Node");
+      });
+      if (node == nodes.end() || (!node->contains("Error") && is_gone(job_.daemon, entry))) {
+        job_says("No longer saving " + volume_title(entry) + ": it was removed or has moved.");
+      } else if (!node->contains("Error")) {  // make() keeps a silent node's last copies
+        volumes.push_back(entry);
+      }
+    }
+    return {};
+  }
+
   // Returns the node on which the previous backup has read the share `volume`, or "".
   Result<std::string> previous_reader(const Json& volume) {
     SKEP_TRY(read_previous());
@@ -522,9 +606,7 @@ Result<Json> survey_volumes(const Daemon& daemon) {
       if (text_at(one, "/Node") != text_at(node, "/ID") || text_at(one, "/Kind") != "local" ||
           value_at(one, "/Replicas") != Json::array())
         return false;
-      if (node.contains("Error")) return true;
-      const auto site = volume_on(daemon, text_at(node, "/ID"), text_at(one, "/Name"));
-      return site && (!site->exists() || site->kind == VolumeSite::Kind::spare);
+      return node.contains("Error") || is_gone(daemon, one);
     };
     volumes.erase(std::remove_if(volumes.begin(), volumes.end(), is_absent), volumes.end());
     nodes.push_back(std::move(node));

@@ -302,6 +302,32 @@ def test_a_share_is_saved_although_no_task_has_mounted_it():
 
 @pytest.mark.endurance
 @after(test_restic_alone_reads_a_volume_back)
+def test_volumes_that_only_the_previous_backup_names_are_still_saved():
+    share = node2.folder / "slots"
+    share.mkdir()
+    create = f"{CREATE} --constraint node.hostname=={node2.name}"
+    node1.skep(create + " --name slots --replicas 2 --mount source=both-{{.Task.Slot}}-{{.Node.Hostname}},target=/a "
+               "--mount source=share-{{.Task.Slot}},target=/b,"
+               f"volume-opt=type=none,volume-opt=o=bind,volume-opt=device={share}", BUSYBOX, "sleep", "999")
+    each = f"{create} --name each --mode global --label skep.anonymous-volumes=keep --mount target=/a"
+    node1.skep(each, BUSYBOX, "sleep", "999")
+    node1.skep("backup run")
+    before, both = saved(), f"both-2-{node2.name}"
+    anonymous, = (name for name in before if name.startswith("each."))
+    node1.skep("service scale slots=1")
+    node1.skep("service rm each")  # so that no task remains
+    node1.skep(f"{each} -d --constraint node.hostname==none", BUSYBOX)
+    node1.skep("backup run")
+    assert {name for name, snapshot in saved().items() if snapshot != before.get(name)} >= {"share-2", both, anonymous}
+    eventually(lambda: node2.skep("volume rm", both))
+    node1.skep("service update -d each --label-add skep.backup=off")
+    assert f"No longer saving volume {both}" in node1.skep("backup run", stderr=subprocess.STDOUT)
+    assert {"share-2", both, anonymous} & set(saved()) == {"share-2"}
+    node1.skep("service rm slots each")
+
+
+@pytest.mark.endurance
+@after(test_restic_alone_reads_a_volume_back)
 def test_a_restore_stops_the_tasks_of_a_share_on_all_nodes():
     share = node2.folder / "everywhere"
     share.mkdir()
