@@ -13,6 +13,8 @@
 
 #include <cerrno>
 #include <chrono>
+#include <set>
+#include <sstream>
 #include <system_error>
 #include <thread>
 
@@ -104,6 +106,31 @@ void make_dev_folder(const std::string& layer) {
   const std::string folder = layer + "/dev";
   if (fs::is_symlink(folder)) fs::remove(folder);
   check_created(mkdir(folder.c_str(), 0755), "/dev");
+}
+
+// Returns a path in /proc at which the created process `pid` has a mount that `spec` doesn't name,
+// or "/" if a mount hides its /proc altogether. Otherwise returns "".
+//
+// Unlike runc, crun lets a symlink lead a volume there, where it could fake the files through which
+// crun applies AppArmor. Only the result can be checked: a symlink in a volume may change any time.
+std::string stray_proc_mount(const json& spec, uint32_t pid) {
+  std::multiset<std::string> expected;  // each ends with a slash
+  for (const char* key : {"maskedPaths", "readonlyPaths"}) {
+    for (const std::string& path : text_list(spec.at("linux"), key)) expected.insert(path + "/");
+  }
+  for (const json& mount : spec.at("mounts")) {
+    const std::string path = fs::path(text_of(mount, "destination") + "/").lexically_normal();
+    if (path == "/proc/" && mount.at("type") == "bind") return "";  // it has the node's own mounts
+    expected.insert(path);
+  }
+  std::istringstream table(os::must(os::read_file("/proc/" + std::to_string(pid) + "/mountinfo")));
+  for (std::string skipped, path; table >> skipped >> skipped >> skipped >> skipped >> path;) {
+    std::getline(table, skipped);
+    if (path != "/proc" && !path.starts_with("/proc/")) continue;
+    if (path.ends_with("/net/dev")) path = "/proc/net/dev";  // /proc/net is a symlink
+    if (expected.extract(path + "/").empty()) return path;
+  }
+  return expected.contains("/proc/") ? "/" : "";
 }
 
 // runc before 1.1.8 ignores a tmpfs's mode option, and copies the mode of the mount point instead.
@@ -398,8 +425,12 @@ void Containers::create_task(Draft& draft) {
   request.set_stdout(streams.out);
   request.set_stderr(streams.err);
   const CallOptions options = {.timeout_ms = kTaskTimeoutMs, .lease = draft.under_lease.lease};
+  uint32_t pid = 0;
   const auto attempt = [&] {
-    return rpc_.begin<tasks::CreateTaskResponse>("Tasks/Create", request, options).status();
+    auto created = rpc_.begin<tasks::CreateTaskResponse>("Tasks/Create", request, options);
+    RpcStatus outcome = created.status();
+    pid = created.reply().pid();
+    return outcome;
   };
   RpcStatus status = attempt();
   const auto deadline = std::chrono::steady_clock::now() + kRemainsTimeout;
@@ -410,7 +441,14 @@ void Containers::create_task(Draft& draft) {
     await_cleanup({draft.id});
     status = attempt();
   }
-  if (status.ok()) return;
+  if (status.ok()) {
+    const bool is_crun = config_.oci_runtime.name == "crun";
+    const std::string stray = is_crun ? stray_proc_mount(draft.spec, pid) : "";
+    if (stray.empty()) return;
+    delete_task(draft.id);
+    throw Failure(SKEP_E_INVALID,
+                  "a symlink leads a mount to " + stray + ", where it would hide files of /proc");
+  }
   if (status.code == RpcCode::unavailable || status.code == RpcCode::deadline_exceeded) {
     throw_if_failed(status);
   }

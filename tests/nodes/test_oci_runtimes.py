@@ -20,6 +20,10 @@ def start(name):
     return os.path.basename(node1.shell(f"cat /run/containerd/*.task/k8s.io/{container}/runtime")) or "runc"
 
 
+def writable_layer(container):
+    return re.search("upperdir=([^,]+)", node1.run(f"ctr -n k8s.io snapshots mounts /mnt {container}"))[1]
+
+
 def test_info_names_the_runtime_in_use_and_no_other_can_be_asked_for():
     runtime, info = start("named"), node1.get("/info")
     assert runtime == "crun" or "SKEP_WITH_CRUN" not in os.environ
@@ -62,11 +66,21 @@ def test_a_slave_bind_gets_later_mounts_and_a_flat_bind_gets_none():
 def test_a_symlink_at_dev_leads_no_device_to_the_node():
     """CVE-2026-47766 of crun. runc 1.1.5 creates symlinks there, such as `ptmx`."""
     container = node1.docker(f"create {BUSYBOX} test -c /dev/null")
-    layer = re.search("upperdir=([^,]+)", node1.run(f"ctr -n k8s.io snapshots mounts /mnt {container}"))[1]
+    layer = writable_layer(container)
     node1.shell(f"mkdir -p /run/victim {layer}/run/victim && ln -sT /run/victim {layer}/dev")
     node1.docker("start", container, check=False)
     assert node1.run("ls /run/victim") == ""
     assert node1.docker("wait", container) == "0"
+
+
+@pytest.mark.parametrize("place", ["/proc", "/proc/sys", "/proc/1/attr"])
+def test_a_symlink_leads_no_volume_into_proc(place):
+    container = node1.docker(f"create -v /link {BUSYBOX} true")
+    link = writable_layer(container) + "/link"
+    node1.run(f"ln -sT {place} {link}")
+    node1.docker("start", container, fails="cannot be mounted because|a symlink leads a mount")
+    node1.run(f"rm {link}")
+    node1.docker("start -a", container)
 
 
 def test_a_running_container_keeps_its_runtime_when_the_setting_changes():
