@@ -152,7 +152,7 @@ def test_backups_fail():
         create("keeper", "--mount source=kept,target=/kept")
         node1.skep("backup init --password-file -", node1.folder / "backups", input="secret")
         (node1.folder / "backups/config").unlink()
-        node1.skep("backup run", fails="config")
+        node1.skep("backup run", fails="finds no repository")
     node1.skep("backup off")
     node1.skep("service rm keeper")
 
