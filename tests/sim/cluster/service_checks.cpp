@@ -290,6 +290,10 @@ Status check_placement_group(const Decision& decision, const TaskRow& task) {
   const TaskRow before = decision.before.task(task->id);
   if (!task->node || !is_live(task) || (before && before->node) || !is_grouped(view, task->service))
     return {};
+  // A rollback may bring the service into the group later in the decision that placed this task.
+  if (!is_grouped(decision.before, task->service) && model::is_rollback(decision.service) &&
+      !view.spec_of(*task)->labels.contains("skep.group"))
+    return {};
   const auto has_data = [&](const model::Service& one) {
     return is_grouped(view, one.id) && has_local_volume(*view.spec_of(one));
   };
