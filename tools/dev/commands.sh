@@ -21,7 +21,7 @@ demo() {
 # program bench_NAME.
 bench() {
   local wrapper=()
-  [[ ${1:-} != --crun ]] || { shift; fetch_crun; wrapper=(tests/with_crun.sh); }
+  [[ ${1:-} != --crun ]] || { shift; fetch_crun; wrapper=(tests/isolated.sh tests/with_crun.sh); }
   if [[ -z ${1:-} ]]; then
     { find tests/bench -name 'bench_*.py' -printf '%f\n' | sed 's/^bench_//; s/\.py$//'
       find tests/bench -mindepth 2 -name CMakeLists.txt -printf '%h\n' | sed 's|.*/||'; } | sort -u
