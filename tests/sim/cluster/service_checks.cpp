@@ -186,6 +186,20 @@ Status check_parallelism(const Decision& decision, const Slots& slots) {
                 " at once, with a parallelism of " + std::to_string(config.parallelism));
 }
 
+// Whether an update's task is still being prepared after its progress deadline. The time for which
+// it waited for its slot's old task doesn't count.
+bool missed_deadline(const Decision& decision, const SlotTasks& tasks, const TaskRow& task) {
+  if (!decision.service.rollout || !task->made_for.rollout || !task->node ||
+      task->desired != TaskState::running || task->status.state >= TaskState::ready)
+    return false;
+  model::WallTime since = std::max(task->meta.created_at, decision.service.rollout->started_at);
+  for (const TaskRow& other : tasks) {
+    if (other->ended()) since = std::max(since, other->status.applied_at);
+  }
+  return decision.time - since >=
+         decision.after.spec_of(decision.service)->settings.progress_deadline;
+}
+
 // Whether nothing serves in the slot, and the update can't wait for it: its task has failed or has
 // missed the progress deadline, so the failure action decides; or it has no node while a node is
 // closed, and may need the room that the next swap frees.
@@ -199,12 +213,8 @@ bool is_left_behind(const Decision& decision, const SlotTasks& tasks) {
          std::ranges::any_of(tasks, [&](const TaskRow& task) {
            const bool retries =
                is_live(task) && !task->made_for.rollout && !decision.before.task(task->id);
-           const bool overdue =
-               is_live(task) && task->node && task->made_for.rollout &&
-               task->status.state < TaskState::ready &&
-               decision.time - task->meta.created_at >=
-                   decision.after.spec_of(decision.service)->settings.progress_deadline;
-           return retries || overdue || (is_live(task) && !task->node && closed);
+           return retries || missed_deadline(decision, tasks, task) ||
+                  (is_live(task) && !task->node && closed);
          });
 }
 
