@@ -22,7 +22,7 @@ namespace {
 constexpr const char* kCrunVersionMin = "1.21";
 
 // Why the node can't use crun, or "" if it can.
-std::string crun_obstacle(const CrunFacts& crun) {
+std::string why_crun_is_unusable(const CrunFacts& crun) {
   constexpr std::string_view kHeading = "crun version ";
   if (crun.program.empty()) return "crun is not installed";
   if (!crun.version.starts_with(kHeading)) return crun.program + " doesn't print its version";
@@ -74,10 +74,10 @@ OciRuntime choose_oci_runtime(const std::string& wanted, const std::string& shim
     return {.name = shim};
   }
   if (wanted == "runc") return {};
-  const std::string obstacle = crun_obstacle(crun);
-  if (obstacle.empty()) return {.name = "crun", .program = crun.program};
-  if (wanted == "crun") throw refusal(obstacle + "; remove the setting to use runc");
-  return {.note = crun.program.empty() ? "" : "containers run with runc: " + obstacle};
+  const std::string reason = why_crun_is_unusable(crun);
+  if (reason.empty()) return {.name = "crun", .program = crun.program};
+  if (wanted == "crun") throw refusal(reason + "; remove the setting to use runc");
+  return {.note = crun.program.empty() ? "" : "containers run with runc: " + reason};
 }
 
 }  // namespace skep::containerd
