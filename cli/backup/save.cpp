@@ -5,7 +5,6 @@
 // everything. Only a complete backup is followed by pruning. repository.cpp describes the layout.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/core.h>
-#include <fnmatch.h>
 
 #include <algorithm>
 #include <filesystem>
@@ -22,7 +21,10 @@
 #include "cli/values.hpp"
 #include "core/base/printable.hpp"
 #include "core/base/time_text.hpp"
+#include "core/rules/local_volumes.hpp"
 #include "core/rules/mounts.hpp"
+#include "core/rules/task_templates.hpp"
+#include "core/templates/template.hpp"
 #include "sdk/os/fail.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/json.hpp"
@@ -36,7 +38,8 @@ constexpr std::chrono::minutes kTaskStartWaitMax{2};
 // For all volumes of one node, so that a faulty node can't keep a backup from ending.
 constexpr std::chrono::hours kNodeCopyTimeMax{12};
 constexpr size_t kCommandOutputBytes = 200;   // of its end, for the user
-constexpr size_t kLabelledVolumesMax = 1000;  // that one node may report, and that skepd remembers
+constexpr size_t kReportedVolumesMax = 1000;  // that one node may report, and that skepd remembers
+constexpr uint64_t kAnySlot = 918'273'645;    // a number that no name has by chance
 
 // Whether two entries mean the same data.
 bool is_same_volume(const Json& a, const Json& b) {
@@ -79,7 +82,7 @@ Status add_labelled_volumes(const Daemon& daemon, const Json& node, Json& volume
     if (value_at(one, "/ClusterVolume").is_object() ||
         value_at(one, "/Labels").contains("skep.spare-copy"))
       continue;
-    if (++count > kLabelledVolumesMax)
+    if (++count > kReportedVolumesMax)
       return fail(ErrorKind::too_large, "it has more than 1000 volumes with the label skep.backup");
     SKEP_TRY(model::validate_volume_name(text_at(one, "/Name")));
     const Json entry = {{"Name", text_at(one, "/Name")},
@@ -100,53 +103,95 @@ Status add_labelled_volumes(const Daemon& daemon, const Json& node, Json& volume
   return {};
 }
 
-// Volumes of a service whose names the managers may know only while a task has them.
+// The names that one mount of a service can have on one node.
 struct VolumePattern {
-  std::string service;
-  std::string names;  // for fnmatch(): "data-{{.Task.Slot}}" becomes "data-*"
+  const Json* spec = nullptr;  // the service's
+  std::string name;            // with kAnySlot for the slot's number
   std::string method;
+  bool is_prefix = false;
+
+  bool matches(const std::string& other) const {
+    if (is_prefix) return other.starts_with(name) && other.find('.', name.size()) == other.npos;
+    const std::string any = std::to_string(kAnySlot);
+    std::string slot;
+    for (size_t at = name.find(any); at < other.size() && std::isdigit(uint8_t(other[at])); ++at) {
+      slot += other[at];
+      if (model::replace_all(name, any, slot) == other) return true;
+    }
+    return name == other;
+  }
 };
 
-// Returns the patterns for which the `services` ask for backups: one for each mount whose source is
-// a template, and one for the anonymous volumes that a global service or job keeps.
-std::vector<VolumePattern> volume_patterns(const Json& services) {
+// Returns the patterns on `node` for which the `services` ask for backups, and whose names the
+// managers may know only while a task has them: those of templates, and of the anonymous volumes
+// that a global service or job keeps. Both arguments are as the Engine API has them.
+std::vector<VolumePattern> volume_patterns(const Json& services, const Json& node) {
+  model::NodeDescription description{.hostname = text_at(node, "/Description/Hostname")};
+  description.platform = {text_at(node, "/Description/Platform/Architecture"),
+                          text_at(node, "/Description/Platform/OS")};
   std::vector<VolumePattern> patterns;
   for (const Json& service : services) {
-    const Json& spec = value_at(service, "/Spec");
-    const auto add = [&](const std::string& names, std::string method) {
-      if (method.empty()) method = text_at(spec, "/Labels/skep.backup");
-      if (!method.empty() && method != "off")
-        patterns.push_back({text_at(spec, "/Name"), names, method});
+    const Json &spec = value_at(service, "/Spec"), &mode = value_at(spec, "/Mode");
+    model::Labels labels;
+    if (const Json& given = value_at(spec, "/Labels"); given.is_object()) given.get_to(labels);
+    const auto add = [&](const std::string& name, std::string method, bool is_prefix) {
+      if (method.empty()) method = model::label_value(labels, model::kBackupLabel);
+      if (!method.empty() && method != "off") patterns.push_back({&spec, name, method, is_prefix});
     };
+    model::Task task;
+    task.service = model::ServiceId::parse(text_at(service, "/ID")).value_or(model::ServiceId());
+    task.service_name = text_at(spec, "/Name");
+    task.node = model::NodeId::parse(text_at(node, "/ID")).value_or(model::NodeId());
+    const bool is_global = mode.contains("Global") || mode.contains("GlobalJob");
+    task.slot = is_global ? model::Slot(task.node) : model::Slot(kAnySlot);
+    if (is_global && model::keeps_anonymous_volumes(labels))
+      add(model::anonymous_volume_prefix(task) + "-", "", /*is_prefix=*/true);
     for (const Json& mount : array_at(spec, "/TaskTemplate/ContainerSpec/Mounts")) {
       const std::string source = text_at(mount, "/Source");
-      const size_t begin = source.find("{{"), end = source.rfind("}}");
-      if (begin == source.npos || end == source.npos) continue;
-      add(source.substr(0, begin) + "*" + source.substr(end + 2),
-          text_at(mount, "/VolumeOptions/Labels/skep.backup"));
+      if (!templates::is_template(source)) continue;
+      // A template that fails on this node has made no volume there.
+      if (const auto name =
+              model::expand_hostname(source, model::template_context(task, labels, description)))
+        add(*name, text_at(mount, "/VolumeOptions/Labels/skep.backup"), /*is_prefix=*/false);
     }
-    const Json& mode = value_at(spec, "/Mode");
-    if ((mode.contains("Global") || mode.contains("GlobalJob")) &&
-        text_at(spec, "/Labels/skep.anonymous-volumes") == "keep")
-      add(text_at(spec, "/Name") + ".*.anon-*", "");
   }
   return patterns;
 }
 
-// Returns the entry that saves the previous backup's volume `old` again, or null if none of its
-// services has a pattern for it.
-Json entry_by_pattern(const Json& old, const std::vector<VolumePattern>& patterns) {
-  const Json& services = array_at(old, "/Services");
-  for (const VolumePattern& pattern : patterns) {
-    if (std::find(services.begin(), services.end(), Json(pattern.service)) == services.end() ||
-        ::fnmatch(pattern.names.c_str(), text_at(old, "/Name").c_str(), 0) != 0)
+// Adds the volumes of `node` that match one of its `patterns`, although the managers don't name
+// them, such as the share of a slot that was scaled away.
+Status add_matching_volumes(const Daemon& daemon, const Json& node,
+                            const std::vector<VolumePattern>& patterns, Json& volumes) {
+  if (patterns.empty()) return {};
+  SKEP_TRY_ASSIGN(const Json list, daemon.on_node(text_at(node, "/ID")).get("/volumes"));
+  size_t count = 0;
+  for (const Json& one : array_at(list, "/Volumes")) {
+    const std::string name = text_at(one, "/Name");
+    if (!model::validate_volume_name(name)) continue;
+    const auto pattern =
+        std::ranges::find_if(patterns, [&](const VolumePattern& it) { return it.matches(name); });
+    if (pattern == patterns.end()) continue;
+    Json entry = {{"Name", name},
+                  {"Kind", "local"},
+                  {"Node", text_at(node, "/ID")},
+                  {"Hostname", text_at(node, "/Hostname")},
+                  {"Services", Json::array({text_at(*pattern->spec, "/Name")})},
+                  {"Replicas", Json::array()},
+                  {"Stack", text_at(*pattern->spec, "/Labels/com.docker.stack.namespace")},
+                  {"Method", pattern->method}};
+    if (std::any_of(volumes.begin(), volumes.end(),
+                    [&](const Json& other) { return is_same_volume(other, entry); }))
       continue;
-    Json entry = {{"Method", pattern.method}, {"Services", services}, {"Replicas", Json::array()}};
-    for (const std::string key : {"Name", "Kind", "Node", "Hostname", "Stack"})
-      entry[key] = text_at(old, "/" + key);
-    return entry;
+    if (++count > kReportedVolumesMax)
+      return fail(ErrorKind::too_large, "it has more than 1000 volumes that services left behind");
+    // Like any share that no task mounts, it is read where the previous backup has read it.
+    if (volume_kind(one) == VolumeSite::Kind::shared) {
+      entry["Readers"].push_back(text_at(node, "/ID"));
+      entry.update({{"Kind", "shared"}, {"Node", ""}, {"Hostname", ""}});
+    }
+    volumes.push_back(std::move(entry));
   }
-  return nullptr;
+  return {};
 }
 
 // Fails if a restore of `volume` is unfinished. Its mix of old and restored data must not become the
@@ -228,12 +273,11 @@ class BackupRun {
   explicit BackupRun(const BackupJob& job) : job_(job) {}
 
   Result<Json> make() {
-    SKEP_TRY_ASSIGN(Json survey, survey_volumes(job_.daemon));
-    SKEP_TRY(add_remembered_volumes(survey));
+    SKEP_TRY_ASSIGN(const Json survey, survey_volumes(job_.daemon));
     std::set<std::string> labelled;
     for (const Json& volume : array_at(survey, "/Volumes")) {
       if (flag_at(volume, "/Labelled") && !array_at(volume, "/Services").empty() &&
-          labelled.size() < kLabelledVolumesMax)
+          labelled.size() < kReportedVolumesMax)
         labelled.insert(text_at(volume, "/Name"));
     }
     for (std::vector<Json>& group : volume_groups(array_at(survey, "/Volumes"))) {
@@ -420,33 +464,6 @@ class BackupRun {
     return {};
   }
 
-  // Adds the previous backup's volumes that the managers can no longer name, such as the share of a
-  // slot that was scaled away, as long as they exist and their services ask for backups.
-  Status add_remembered_volumes(Json& survey) {
-    SKEP_TRY_ASSIGN(const Json services, job_.daemon.get("/services"));
-    const std::vector<VolumePattern> patterns = volume_patterns(services);
-    if (patterns.empty()) return {};
-    // A damaged backup must not prevent all later ones.
-    if (const Status read = read_previous(); !read)
-      note_failure("the volumes that only the previous backup names", read.error().message);
-    Json& volumes = survey["Volumes"];
-    const Json& nodes = array_at(survey, "/Nodes");
-    for (const Json& old : array_at(previous_, "/Volumes")) {
-      const Json entry = entry_by_pattern(old, patterns);
-      const auto is_same = [&](const Json& one) { return is_same_volume(old, one); };
-      if (entry.is_null() || std::any_of(volumes.begin(), volumes.end(), is_same)) continue;
-      const auto node = std::find_if(nodes.begin(), nodes.end(), [&](const Json& one) {
-        return text_at(one, "/ID") == text_at(old, "/Node");
-      });
-      if (node == nodes.end() || (!node->contains("Error") && is_gone(job_.daemon, entry))) {
-        job_says("No longer saving " + volume_title(entry) + ": it was removed or has moved.");
-      } else if (!node->contains("Error")) {  // make() keeps a silent node's last copies
-        volumes.push_back(entry);
-      }
-    }
-    return {};
-  }
-
   // Returns the node on which the previous backup has read the share `volume`, or "".
   Result<std::string> previous_reader(const Json& volume) {
     SKEP_TRY(read_previous());
@@ -592,6 +609,7 @@ class BackupRun {
 Result<Json> survey_volumes(const Daemon& daemon) {
   SKEP_TRY_ASSIGN(Json volumes, daemon.get(kBackupsPath + "/volumes"));
   SKEP_TRY_ASSIGN(const Json rows, daemon.get("/nodes"));
+  SKEP_TRY_ASSIGN(const Json services, daemon.get("/services"));
   Json nodes = Json::array();
   for (const Json& row : rows) {
     if (flag_at(row, "/Status/Left")) continue;
@@ -599,8 +617,9 @@ Result<Json> survey_volumes(const Daemon& daemon) {
                  {"Hostname", text_at(row, "/Description/Hostname")},
                  {"Role", text_at(row, "/Spec/Role")},
                  {"Ready", text_at(row, "/Status/State") == "ready"}};
-    if (const Status asked = add_labelled_volumes(daemon, node, volumes); !asked)
-      node["Error"] = asked.error().message;
+    Status asked = add_matching_volumes(daemon, node, volume_patterns(services, row), volumes);
+    if (asked) asked = add_labelled_volumes(daemon, node, volumes);
+    if (!asked) node["Error"] = asked.error().message;
     // A volume without replicas need not exist. If the node is silent, its last copies stay.
     const auto is_absent = [&](const Json& one) {
       if (text_at(one, "/Node") != text_at(node, "/ID") || text_at(one, "/Kind") != "local" ||

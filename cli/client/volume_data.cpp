@@ -66,9 +66,7 @@ Result<VolumeSite> examined(VolumeSite site) {
   const Json& options = value_at(*volume, "/Options");
   const Json& labels = value_at(*volume, "/Labels");
   const std::string driver = text_at(*volume, "/Driver");
-  site.kind = labels.contains("skep.spare-copy") ? spare : local;
-  if (driver != "local" || options.contains("device")) site.kind = shared;
-  if (value_at(*volume, "/ClusterVolume").is_object()) site.kind = cluster;
+  site.kind = volume_kind(*volume);
   site.on_many_nodes = (site.kind == shared && !site.node.empty()) ||
                        text_at(*volume, "/ClusterVolume/Spec/AccessMode/Scope") == "multi";
   site.has_quota = options.contains("size");
@@ -137,6 +135,14 @@ Result<VolumeSite> search_volume_nodes(const VolumeSite& own,
 }
 
 }  // namespace
+
+VolumeSite::Kind volume_kind(const Json& volume) {
+  using enum VolumeSite::Kind;
+  if (value_at(volume, "/ClusterVolume").is_object()) return cluster;
+  if (text_at(volume, "/Driver") != "local" || value_at(volume, "/Options").contains("device"))
+    return shared;
+  return value_at(volume, "/Labels").contains("skep.spare-copy") ? spare : local;
+}
 
 std::string VolumeSite::path(const std::string& action) const {
   return "/skep/v1/volumes/" + url_escape(name) + "/" + action;

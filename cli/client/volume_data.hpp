@@ -42,6 +42,9 @@ struct VolumeSite {
   Status exists() const;
 };
 
+// Returns the kind of `volume`, which is an object of the Engine API.
+VolumeSite::Kind volume_kind(const Json& volume);
+
 // Looks the volume `name` up on `node`, which is a host name or an id.
 Result<VolumeSite> volume_on(const Daemon& manager, const std::string& node,
                              const std::string& name);

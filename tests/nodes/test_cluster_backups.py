@@ -302,7 +302,7 @@ def test_a_share_is_saved_although_no_task_has_mounted_it():
 
 @pytest.mark.endurance
 @after(test_restic_alone_reads_a_volume_back)
-def test_volumes_that_only_the_previous_backup_names_are_still_saved():
+def test_volumes_are_saved_although_their_tasks_were_gone_before_any_backup():
     share = node2.folder / "slots"
     share.mkdir()
     create = f"{CREATE} --constraint node.hostname=={node2.name}"
@@ -311,17 +311,19 @@ def test_volumes_that_only_the_previous_backup_names_are_still_saved():
                f"volume-opt=type=none,volume-opt=o=bind,volume-opt=device={share}", BUSYBOX, "sleep", "999")
     each = f"{create} --name each --mode global --label skep.anonymous-volumes=keep --mount target=/a"
     node1.skep(each, BUSYBOX, "sleep", "999")
-    node1.skep("backup run")
-    before, both = saved(), f"both-2-{node2.name}"
-    anonymous, = (name for name in before if name.startswith("each."))
+    both = f"both-2-{node2.name}"
+    anonymous, = (name for name in node2.skep("volume ls -q").split() if name.startswith("each."))
+    strangers = {"share-old", "both-2-elsewhere"}
+    for name in strangers:
+        node2.skep("volume create", name)
     node1.skep("service scale slots=1")
     node1.skep("service rm each")  # so that no task remains
     node1.skep(f"{each} -d --constraint node.hostname==none", BUSYBOX)
     node1.skep("backup run")
-    assert {name for name, snapshot in saved().items() if snapshot != before.get(name)} >= {"share-2", both, anonymous}
+    assert {"share-2", both, anonymous, *strangers} & set(saved()) == {"share-2", both, anonymous}
     eventually(lambda: node2.skep("volume rm", both))
     node1.skep("service update -d each --label-add skep.backup=off")
-    assert f"No longer saving volume {both}" in node1.skep("backup run", stderr=subprocess.STDOUT)
+    node1.skep("backup run")
     assert {"share-2", both, anonymous} & set(saved()) == {"share-2"}
     node1.skep("service rm slots each")
 
