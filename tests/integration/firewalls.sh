@@ -14,15 +14,16 @@ need_packages() {
 lay_packages() {
   on "$1" bash -euc '
     mkdir -p /run/packages/{usr/sbin,etc,work} && cd /run/packages
-    layers() { for layer in "$1"/firewalls/*/"$2" "$1/dockerd/$2"; do [[ ! -d $layer ]] || printf %s: "$layer"; done; }
+    # These are copies, because a layer of /usr must not be inside /usr, as a clone in /usr/src is.
+    for part in "$1"/{firewalls/*,dockerd}/{etc,usr}; do [[ ! -d $part ]] || cp -a "$part" .; done
     for name in ip{,6}tables{,-restore,-save}; do ln -s "xtables-$2-multi" "usr/sbin/$name"; done
     if [[ -d $1/firewalls/ufw ]]; then
-      mkdir usr/lib && cp -r "$1/firewalls/ufw/lib/ufw" usr/lib/
-      mkdir etc/ufw && cp "$1"/firewalls/ufw/usr/share/ufw/{ufw.conf,iptables/*} etc/ufw/
+      mkdir -p usr/lib && cp -r "$1/firewalls/ufw/lib/ufw" usr/lib/
+      mkdir -p etc/ufw && cp "$1"/firewalls/ufw/usr/share/ufw/{ufw.conf,iptables/*} etc/ufw/
     fi
     cp /etc/{hosts,hostname,resolv.conf} etc/
-    mount -t overlay -o "lowerdir=$(layers "$1" etc)/etc,upperdir=etc,workdir=work" overlay /etc
-    mount -t overlay -o "lowerdir=usr:$(layers "$1" usr)/usr" overlay /usr
+    mount -t overlay -o lowerdir=/etc,upperdir=etc,workdir=work overlay /etc
+    mount -t overlay -o lowerdir=usr:/usr overlay /usr
     mount -t tmpfs log /var/log' - "$tree/out" "$2"
 }
 
