@@ -37,7 +37,7 @@ set(skep_test_headers ${skep_daemon_headers} catch2/catch.hpp)
 
 # Code of these kinds mostly waits for the network, the disk or containerd. It is optimised for size, which about
 # halves the time to compile it. The core and the host of plugins keep -O2. See docs/internals/decisions/0023.
-foreach(kind json proto plugin daemon)
+foreach(kind json plugin daemon)
   set(skep_${kind}_options -Oz)
 endforeach()
 set(skep_test_options -O0)
