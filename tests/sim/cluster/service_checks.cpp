@@ -443,7 +443,10 @@ Status ServiceChecks::check_floor(const Decision& decision, const Slots& slots) 
     // Without history, a task that fails is deleted at once.
     const bool died =
         task ? task->status.state == TaskState::failed : before->wanted() && before->node;
-    if (!before->ended() && (died || !may_stay(decision.after, *before))) floor_.reset();
+    // A node that shuts down stops its tasks even if it can't tell the managers first.
+    const bool was_stopped = serves(before) && task && task->status.state == TaskState::shutdown;
+    if (!before->ended() && (died || was_stopped || !may_stay(decision.after, *before)))
+      floor_.reset();
   });
   if (floor_ && floor_->slots != filled) floor_.reset();
   if (serving == replicas && live == replicas) floor_ = Floor{filled, 0};
