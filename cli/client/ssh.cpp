@@ -56,7 +56,7 @@ constexpr SshFailure kSshFailures[] = {
     {"Connection refused", ErrorKind::unavailable,
      "{0} refuses connections to ssh's port; check the port, and that sshd runs"},
     {"timed out", ErrorKind::deadline,
-     "{0} doesn't answer; check that it is on, and that no firewall blocks ssh"},
+     "{0} doesn't answer; check that it is on and not overloaded, and that no firewall blocks ssh"},
     {"Session open refused", ErrorKind::unavailable,
      "{0} allows no more ssh sessions; raise MaxSessions in its sshd_config"},
     {"kex_exchange_identification", ErrorKind::unavailable,

@@ -112,8 +112,9 @@ class Assessment {
            "this manager reaches no leader",
            share(majority, managers,
                  "managers must reach each other. Tasks go on running, but nothing can change, and "
-                 "all else here may be out of date. If the others are lost for good, run `skep "
-                 "swarm init --force-new-cluster` on one remaining manager")});
+                 "all else here may be out of date. If the others are only busy or restarting, "
+                 "wait. If they are lost for good, run `skep swarm init --force-new-cluster` on "
+                 "one remaining manager")});
       return "no leader";
     }
     const size_t reachable = managers - lost.size();

@@ -78,8 +78,8 @@ inline constexpr std::string_view kLockedMessage =
 // Docker's error message for a cluster without a leader, followed by advice on how to recover.
 inline constexpr std::string_view kNoLeaderMessage =
     "The swarm does not have a leader. It's possible that too few managers are online. Make sure "
-    "more than half of the managers are online. If they are lost for good, run `skep swarm init "
-    "--force-new-cluster` on one remaining manager.";
+    "more than half of the managers are online. If they are only busy or restarting, wait. If they "
+    "are lost for good, run `skep swarm init --force-new-cluster` on one remaining manager.";
 
 enum class LocalState : uint8_t { inactive, pending, active, error, locked };
 

@@ -185,8 +185,9 @@ asio::awaitable<Result<Image>> NodeImages::pull(std::string reference,
   Result<drivers::ImageInfo> info =
       co_await runtime_.image_pull(full, credentials_for(name.registry, auth), std::move(progress));
   if (!info && stored == StoredByManagers::unknown) {  // so a task tries again
-    co_return fail(ErrorKind::unavailable,
-                   info.error().message + "; no manager can be asked whether it stores the image");
+    co_return fail(
+        ErrorKind::unavailable,
+        "no manager can be asked whether it stores the image, and " + info.error().message);
   }
   if (!info) co_return fail(std::move(info).error());
   used_at_[info->id] = base::mono_time();
