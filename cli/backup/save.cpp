@@ -183,7 +183,9 @@ Status add_matching_volumes(const Daemon& daemon, const Json& node,
                     [&](const Json& other) { return is_same_volume(other, entry); }))
       continue;
     if (++count > kReportedVolumesMax)
-      return fail(ErrorKind::too_large, "it has more than 1000 volumes that services left behind");
+      return fail(ErrorKind::too_large,
+                  "it has more than 1000 volumes that services left behind; remove those that you "
+                  "no longer need with `skep volume rm`");
     // Like any share that no task mounts, it is read where the previous backup has read it.
     if (volume_kind(one) == VolumeSite::Kind::shared) {
       entry["Readers"].push_back(text_at(node, "/ID"));
