@@ -40,6 +40,8 @@ constexpr std::chrono::hours kNodeCopyTimeMax{12};
 constexpr size_t kCommandOutputBytes = 200;   // of its end, for the user
 constexpr size_t kReportedVolumesMax = 1000;  // that one node may report, and that skepd remembers
 constexpr uint64_t kAnySlot = 918'273'645;    // a number that no name has by chance
+// A template may branch on a slot's number, so it is also expanded for this many slots.
+constexpr uint64_t kSlotsTried = 1000;
 
 // Whether two entries mean the same data.
 bool is_same_volume(const Json& a, const Json& b) {
@@ -122,6 +124,27 @@ struct VolumePattern {
   }
 };
 
+// Adds a copy of `pattern` for each different form of name that the template in its name gives, in
+// any slot of `task`'s service. A template that fails on this node has made no volume there.
+void add_template_patterns(const VolumePattern& pattern, model::Task task,
+                           const model::Labels& labels, const model::NodeDescription& node,
+                           std::vector<VolumePattern>& patterns) {
+  const auto first = std::ssize(patterns);
+  const auto add = [&] {
+    const auto name =
+        model::expand_hostname(pattern.name, model::template_context(task, labels, node));
+    if (name && std::none_of(patterns.begin() + first, patterns.end(),
+                             [&](const VolumePattern& known) { return known.matches(*name); }))
+      patterns.push_back({pattern.spec, *name, pattern.method});
+  };
+  add();
+  if (task.slot != model::Slot(kAnySlot) || pattern.name.find("Task") == std::string::npos) return;
+  for (uint64_t slot = 0; slot <= kSlotsTried; ++slot) {  // a job's slots begin at 0
+    task.slot = model::Slot(slot);
+    add();
+  }
+}
+
 // Returns the patterns on `node` for which the `services` ask for backups, and whose names the
 // managers may know only while a task has them: those of templates, and of the anonymous volumes
 // that a global service or job keeps. Both arguments are as the Engine API has them.
@@ -134,25 +157,22 @@ std::vector<VolumePattern> volume_patterns(const Json& services, const Json& nod
     const Json &spec = value_at(service, "/Spec"), &mode = value_at(spec, "/Mode");
     model::Labels labels;
     if (const Json& given = value_at(spec, "/Labels"); given.is_object()) given.get_to(labels);
-    const auto add = [&](const std::string& name, std::string method, bool is_prefix) {
-      if (method.empty()) method = model::label_value(labels, model::kBackupLabel);
-      if (!method.empty() && method != "off") patterns.push_back({&spec, name, method, is_prefix});
-    };
+    const std::string usual = model::label_value(labels, model::kBackupLabel);
+    const auto saves = [](const std::string& method) { return !method.empty() && method != "off"; };
     model::Task task;
     task.service = model::ServiceId::parse(text_at(service, "/ID")).value_or(model::ServiceId());
     task.service_name = text_at(spec, "/Name");
     task.node = model::NodeId::parse(text_at(node, "/ID")).value_or(model::NodeId());
     const bool is_global = mode.contains("Global") || mode.contains("GlobalJob");
     task.slot = is_global ? model::Slot(task.node) : model::Slot(kAnySlot);
-    if (is_global && model::keeps_anonymous_volumes(labels))
-      add(model::anonymous_volume_prefix(task) + "-", "", /*is_prefix=*/true);
+    if (is_global && model::keeps_anonymous_volumes(labels) && saves(usual))
+      patterns.push_back(
+          {&spec, model::anonymous_volume_prefix(task) + "-", usual, /*is_prefix=*/true});
     for (const Json& mount : array_at(spec, "/TaskTemplate/ContainerSpec/Mounts")) {
-      const std::string source = text_at(mount, "/Source");
-      if (!templates::is_template(source)) continue;
-      // A template that fails on this node has made no volume there.
-      if (const auto name =
-              model::expand_hostname(source, model::template_context(task, labels, description)))
-        add(*name, text_at(mount, "/VolumeOptions/Labels/skep.backup"), /*is_prefix=*/false);
+      const std::string own = text_at(mount, "/VolumeOptions/Labels/skep.backup");
+      const VolumePattern pattern{&spec, text_at(mount, "/Source"), own.empty() ? usual : own};
+      if (templates::is_template(pattern.name) && saves(pattern.method))
+        add_template_patterns(pattern, task, labels, description, patterns);
     }
   }
   return patterns;

@@ -306,9 +306,11 @@ def test_volumes_are_saved_although_their_tasks_were_gone_before_any_backup():
     share = node2.folder / "slots"
     share.mkdir()
     create = f"{CREATE} --constraint node.hostname=={node2.name}"
-    node1.skep(create + " --name slots --replicas 2 --mount source=both-{{.Task.Slot}}-{{.Node.Hostname}},target=/a "
-               "--mount source=share-{{.Task.Slot}},target=/b,"
-               f"volume-opt=type=none,volume-opt=o=bind,volume-opt=device={share}", BUSYBOX, "sleep", "999")
+    sources = ("share-{{.Task.Slot}}", "padded-{{printf `%03s` .Task.Slot}}", "{{if eq .Task.Slot `2`}}second{{else}}others{{end}}")
+    shares = (f"--mount=source={source},target=/{index},volume-opt=type=none,volume-opt=o=bind,volume-opt=device={share}"
+              for index, source in enumerate(sources))
+    node1.skep(create + " --name slots --replicas 2 --mount source=both-{{.Task.Slot}}-{{.Node.Hostname}},target=/a",
+               *shares, BUSYBOX, "sleep", "999")
     each = f"{create} --name each --mode global --label skep.anonymous-volumes=keep --mount target=/a"
     node1.skep(each, BUSYBOX, "sleep", "999")
     both = f"both-2-{node2.name}"
@@ -320,7 +322,8 @@ def test_volumes_are_saved_although_their_tasks_were_gone_before_any_backup():
     node1.skep("service rm each")  # so that no task remains
     node1.skep(f"{each} -d --constraint node.hostname==none", BUSYBOX)
     node1.skep("backup run")
-    assert {"share-2", both, anonymous, *strangers} & set(saved()) == {"share-2", both, anonymous}
+    left_behind = {"share-2", "padded-002", "second", both, anonymous}
+    assert (left_behind | strangers) & set(saved()) == left_behind
     eventually(lambda: node2.skep("volume rm", both))
     node1.skep("service update -d each --label-add skep.backup=off")
     node1.skep("backup run")
