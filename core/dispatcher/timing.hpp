@@ -57,8 +57,11 @@ inline constexpr std::chrono::milliseconds kLeaderlessMax{2'000};
 struct Timing {
   std::chrono::nanoseconds beat = std::chrono::seconds(1);  // the heartbeat period
   std::chrono::milliseconds spread{};
+  // Lengthens the leases as much as raft has lengthened its election timeout. The managers are slow
+  // then, and a leader without a majority must still step down before a lease expires.
+  int lease_factor = 1;
 
-  std::chrono::nanoseconds lease() const { return beat * kBeatsPerLease; }
+  std::chrono::nanoseconds lease() const { return beat * kBeatsPerLease * lease_factor; }
   // The minimum time that a new leader waits to hear from a node before marking it as down. It
   // covers the worst case: the node waits a full heartbeat period, sends a heartbeat to the old
   // leader, times out, and then looks for the new leader.

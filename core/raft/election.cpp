@@ -9,7 +9,15 @@
 // A vote request describes the candidate's log, so it is sent only once term, vote and log are on
 // the local disk. Otherwise a vote could be based on entries that a power cut then loses. Any reply
 // may be lost, so requests are resent in the same term until they are granted.
+//
+// An election takes two disk writes in a row, the candidate's and a voter's. If slow disks or busy
+// processors make that longer than the timeout, no election ends. So the timeout backs off: each
+// candidate adds one to a count of recent elections, and a leader that lasts reduces it again. A
+// planned transfer doesn't count. The other members take the count from the term's messages. With
+// one timeout for all, a leader that is cut off still steps down before the others replace it
+// (docs/internals/decisions/0146).
 // SPDX-License-Identifier: Apache-2.0
+#include <algorithm>
 #include <tuple>
 
 #include "core/raft/quorum.hpp"
@@ -17,18 +25,34 @@
 
 namespace skep::raft {
 
+uint64_t Raft::timeout_factor() const {
+  return uint64_t{1} << (std::max(recent_elections_, kUsualElections) - kUsualElections);
+}
+
+void Raft::count_election() {
+  recent_elections_ = std::min(recent_elections_ + 1, kRecentElectionsMax);
+}
+
+// Shortens the timeout again if this leader has lasted long enough. Requires: this member leads.
+void Raft::forget_election(Tick now) {
+  Tick& since = std::get<Leader>(role_).stable_since;
+  if (now.value - since.value < kTimeoutsToForgetElection * timeout_ticks_min()) return;
+  since = now;
+  if (recent_elections_ > 0) --recent_elections_;
+}
+
 Tick Raft::election_deadline(Tick now) {
   // Uses modulo because std::uniform_int_distribution differs between standard libraries, and a
   // seed must give the same run everywhere.
-  const uint64_t spread = kElectionTicksMax - kElectionTicksMin + 1;
-  return {now.value + kElectionTicksMin + options_.random() % spread};
+  const uint64_t spread = (kElectionTicksMax - kElectionTicksMin) * timeout_factor() + 1;
+  return {now.value + timeout_ticks_min() + options_.random() % spread};
 }
 
 bool Raft::leader_is_alive(Tick now) const {
   if (is_leader()) return true;
   const Follower* follower = std::get_if<Follower>(&role_);
   return follower != nullptr && follower->leader &&
-         now.value - follower->heard_at.value < kElectionTicksMin;
+         now.value - follower->heard_at.value < timeout_ticks_min();
 }
 
 // Whether this member may start an election. It must be a voter, must not be installing a snapshot,
@@ -83,6 +107,7 @@ void Raft::campaign(bool transfer, Tick now, Output& out) {
   hard_state_.term = hard_state_.term.next();
   hard_state_.vote = options_.self;
   granted_to_.reset();
+  if (!transfer) count_election();
   Candidate candidate;
   candidate.transfer = transfer;
   candidate.retry_at = election_deadline(now);
@@ -138,6 +163,7 @@ void Raft::become_leader(Tick now, Output& out) {
   }
   leader.first_index = log_.last_index().next();
   leader.heartbeat_at = {now.value + kHeartbeatTicks};
+  leader.stable_since = now;
   arrival_.reset();
   role_ = std::move(leader);
   track_members(log_.last_index(), now);

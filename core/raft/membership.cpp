@@ -77,7 +77,7 @@ Status Raft::may_change_to(const Configuration& wanted, Tick now) const {
     if (member.state() == ProgressState::refused) return not_yet(id, "has lost its data");
     // Require that the learner has acknowledged an entry. Otherwise, with a log shorter than
     // kCaughtUpEntries, even a learner that has received nothing would pass the next check.
-    if (!member.active(now) || !member.match()) return not_yet(id, "is not responding");
+    if (!is_active(member, now) || !member.match()) return not_yet(id, "is not responding");
     if (member.match().value + kCaughtUpEntries < log_.last_index().value) {
       return not_yet(id,
                      fmt::format("lacks {} entries; it can vote once it lacks no more than {}",
@@ -147,7 +147,7 @@ void Raft::on(const TransferLeadership& transfer, Tick now, Output&) {
   std::optional<RaftId> to = transfer.to;
   if (!*to) to = best_successor(now);
   if (!to || *to == options_.self || !log_.configuration().is_voter(*to)) return;
-  leader->handover = Leader::Handover{*to, {now.value + kElectionTicksMin}, false};
+  leader->handover = Leader::Handover{*to, {now.value + timeout_ticks_min()}, false};
 }
 
 // Runs at the end of every step. Transfers leadership once the chosen successor has caught up, or

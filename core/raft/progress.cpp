@@ -6,10 +6,6 @@
 
 namespace skep::raft {
 
-bool Progress::active(Tick now) const {
-  return state_ != ProgressState::refused && now.value - heard_at_.value < kElectionTicksMin;
-}
-
 void Progress::heard(uint64_t round, Tick now) {
   heard_at_ = now;
   round_ = std::max(round_, round);

@@ -42,8 +42,8 @@ class Progress {
   ProgressState state() const { return state_; }
   Index match() const { return match_; }
   Index next() const { return next_; }
-  // Whether the member was heard from within the minimum election timeout.
-  bool active(Tick now) const;
+  // When the member last replied, or else when the leader began to track it.
+  Tick heard_at() const { return heard_at_; }
   // The highest round (an append's sequence number) that the member is known to have received.
   uint64_t round() const { return round_; }
 

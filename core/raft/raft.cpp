@@ -266,6 +266,8 @@ bool Raft::settle_term(const Message& message, Tick now, Output& out) {
     }
     return false;
   }
+  if (from_leader || std::holds_alternative<TimeoutNow>(message.body))
+    recent_elections_ = message.recent_elections;
   if (message.term == hard_state_.term) return true;
   if (vote != nullptr) {
     // Ignore vote requests while the leader is alive. A member that was partitioned or removed must
@@ -277,6 +279,7 @@ bool Raft::settle_term(const Message& message, Tick now, Output& out) {
   // proposed to campaign in, and no member has entered it yet.
   const VoteReply* reply = std::get_if<VoteReply>(&message.body);
   if (reply != nullptr && reply->pre_vote && reply->granted) return true;
+  recent_elections_ = message.recent_elections;
   const std::string reason =
       from_leader ? member(message.from) + " leads" : member(message.from) + " is in a later term";
   become_follower(message.term, from_leader ? message.from : RaftId{}, reason, now, out);
@@ -344,7 +347,7 @@ void Raft::refuse(RaftId from, ErrorKind kind, std::string why, Output& out) con
 
 void Raft::send(RaftId to, MessageBody body, Output& out) const {
   out.messages.push_back({options_.cluster, options_.generation, options_.incarnation,
-                          options_.self, to, hard_state_.term, std::move(body)});
+                          options_.self, to, hard_state_.term, std::move(body), recent_elections_});
 }
 
 // --- the end of a step ---------------------------------------------------------------------
@@ -369,7 +372,8 @@ void Raft::deliver_committed(Output& out) {
 }
 
 bool Raft::disk_is_stalled(Tick now) const {
-  return log_.batch_in_flight() && now.value - persist_asked_at_.value > kPersistStallTicks;
+  return log_.batch_in_flight() &&
+         now.value - persist_asked_at_.value > kPersistStallTicks * timeout_factor();
 }
 
 void Raft::ask_to_persist(Tick now, Output& out) {

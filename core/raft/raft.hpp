@@ -71,6 +71,9 @@ class Raft {
   // True for the current leader, a member of the configuration, and a member whose removal is still
   // in progress.
   bool knows(RaftId id) const;
+  // How many times longer than usual the election timeout is: 1, or up to 8 after many elections in
+  // quick succession.
+  uint64_t timeout_factor() const;
   RaftId self() const { return options_.self; }
   Term term() const { return hard_state_.term; }
   Index commit() const { return commit_; }
@@ -134,6 +137,9 @@ class Raft {
   void receive(const Sender& from, VoteRequest& request, Tick now, Output& out);
   void receive(const Sender& from, VoteReply& reply, Tick now, Output& out);
   void receive(const Sender& from, TimeoutNow&, Tick now, Output& out);
+  uint64_t timeout_ticks_min() const { return kElectionTicksMin * timeout_factor(); }
+  void count_election();
+  void forget_election(Tick now);
   Tick election_deadline(Tick now);
   bool leader_is_alive(Tick now) const;
   bool may_campaign(Tick now) const;
@@ -159,6 +165,7 @@ class Raft {
   void send_append(RaftId id, Progress& member, Index previous, std::vector<Entry> entries,
                    Output& out, bool commit_only = false);
   void send_heartbeat(RaftId id, Progress& member, Output& out);
+  bool is_active(const Progress& member, Tick now) const;
   void lead(Tick now, Output& out);
   std::optional<RaftId> best_successor(Tick now) const;
 
@@ -193,6 +200,7 @@ class Raft {
   Index handed_out_;  // last entry delivered as Committed
   Epoch epoch_;
   Tick persist_asked_at_;
+  uint64_t recent_elections_ = 0;     // at most kRecentElectionsMax; not persisted
   std::optional<RaftId> granted_to_;  // a vote whose reply waits for the disk
   std::optional<Arrival> arrival_;
   // Each member's disk id (incarnation), as seen in its messages. Used if the log lacks that id.

@@ -41,20 +41,28 @@ void Raft::advance_commit() {
   commit_ = index;
 }
 
+// Whether `member` counts, and was heard from within the minimum election timeout.
+bool Raft::is_active(const Progress& member, Tick now) const {
+  return member.state() != ProgressState::refused &&
+         now.value - member.heard_at().value < timeout_ticks_min();
+}
+
 // Checks that this node may still lead, and sends the heartbeats that are due.
 void Raft::lead(Tick now, Output& out) {
   Leader& leader = std::get<Leader>(role_);
   const bool heard = has_majority(log_.configuration(), [&](RaftId id) {
     if (id == options_.self) return true;
     const auto member = leader.others.find(id);
-    return member != leader.others.end() && member->second.active(now);
+    return member != leader.others.end() && is_active(member->second, now);
   });
   if (!heard) {
     return become_follower(hard_state_.term, {}, "no contact with a majority", now, out);
   }
   if (disk_is_stalled(now) && !alone()) {
+    count_election();  // the successor's disk may be just as slow
     return yield_leadership("the disk of this manager does not answer", now, out);
   }
+  forget_election(now);
   if (leader.handover && now >= leader.handover->until) leader.handover.reset();
   const bool settled = log_.configuration_index() <= commit_;
   std::erase_if(leader.others, [&](const auto& other) {
@@ -106,7 +114,7 @@ void Raft::replicate_to(RaftId id, Progress& member, Tick now, Output& out) {
   if (member.state() == ProgressState::snapshot) return drive_transfer(id, member, now, out);
   if (!log_.reaches_back_to(member.next())) {
     // Send no snapshot to a silent member. Its next heartbeat reply triggers this check again.
-    if (!member.active(now)) return;
+    if (!is_active(member, now)) return;
     member.begin_snapshot(log_.snapshot());
     return drive_transfer(id, member, now, out);
   }
@@ -165,7 +173,7 @@ std::optional<RaftId> Raft::best_successor(Tick now) const {
   std::optional<RaftId> best;
   Index longest;
   for (const auto& [id, member] : std::get<Leader>(role_).others) {
-    if (!log_.configuration().is_voter(id) || !member.active(now)) continue;
+    if (!log_.configuration().is_voter(id) || !is_active(member, now)) continue;
     if (best && member.match() <= longest) continue;
     best = id;
     longest = member.match();
@@ -183,7 +191,7 @@ std::vector<MemberProgress> Raft::progress(Tick now) const {
       continue;
     }
     const Progress& member = leader->others.at(id);
-    all.push_back({id, member.match(), member.active(now), member.state()});
+    all.push_back({id, member.match(), is_active(member, now), member.state()});
   }
   return all;
 }

@@ -68,6 +68,7 @@ struct Leader {
   std::map<RaftId, Progress> others;
   uint64_t round = 0;  // of the last append sent
   Tick heartbeat_at;
+  Tick stable_since;  // when it was elected, or last forgot a recent election
   std::optional<Handover> handover;
 
   std::vector<Read> reads_to_start;

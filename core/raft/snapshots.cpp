@@ -20,7 +20,7 @@ namespace skep::raft {
 
 void Raft::drive_transfer(RaftId id, Progress& member, Tick now, Output& out) {
   Transfer& transfer = member.transfer();
-  if (now < transfer.retry_at || !member.active(now)) return;
+  if (now < transfer.retry_at || !is_active(member, now)) return;
   transfer.reading = true;
   transfer.retry_at = {now.value + kElectionTicksMin};
   out.read_chunks.push_back({id, transfer.at, transfer.offset});

@@ -46,6 +46,12 @@ inline constexpr size_t kPendingReadsMax = 10'000;
 inline constexpr uint64_t kElectionTicksMin = 10;
 inline constexpr uint64_t kElectionTicksMax = 20;
 inline constexpr uint64_t kHeartbeatTicks = 2;
+// Both limits, and kPersistStallTicks, double with each recent election beyond kUsualElections, so
+// they grow up to eightfold. Two elections are usual, because a failover may split the vote once.
+inline constexpr uint64_t kUsualElections = 2;
+inline constexpr uint64_t kRecentElectionsMax = kUsualElections + 3;
+// A leader forgets one recent election whenever it has led for this many minimum election timeouts.
+inline constexpr uint64_t kTimeoutsToForgetElection = 20;
 // Limits for one append message, which can always carry at least one entry.
 inline constexpr size_t kAppendBytesMax = 512 << 10;
 inline constexpr size_t kAppendEntriesMax = 1024;
@@ -165,6 +171,8 @@ struct Message {
   RaftId to;
   Term term;
   MessageBody body;
+  uint64_t recent_elections =
+      0;  // sets the election timeout of the sender's term; see election.cpp
 };
 
 // Validates each peer message once, before the consensus logic sees it.

@@ -85,6 +85,7 @@ Status check_shape(const Message& message) {
   if (!message.from || message.from == message.to)
     return wrong("its sender is missing or is the receiver");
   if (message.term.value > kCountMax) return wrong("a term out of range");
+  if (message.recent_elections > kRecentElectionsMax) return wrong("too many recent elections");
   return std::visit([&](const auto& body) { return check(body, message.term); }, message.body);
 }
 

@@ -193,6 +193,21 @@ def test_flushes_hang(victim):
     logs(victim, "the disk of this manager answers again")
 
 
+def test_managers_whose_disks_are_all_slow_elect_a_leader_and_accept_writes(promoted):
+    """An election takes two flushes in a row, which is longer than the usual election timeout."""
+    leader = eventually(node1.leader)
+    faults = [inject(node, "slow raft.db") for node in all_nodes()]
+    leader.playground("kill")
+    eventually(lambda: others(leader)[0].leader() != leader and write(others(leader)[0]), within_s=2 * RECOVERY_S)
+    for fault in faults:
+        fault.unlink()
+    for node in others(leader):  # so that the next tests have the usual timeout
+        node.playground("kill")
+    for node in all_nodes():
+        node.playground("start")
+    wait_for_healthy_managers()
+
+
 def test_the_end_of_the_log_is_torn(killed):
     raft_files.tear_tail(wal_of(killed))
     killed.playground("start")

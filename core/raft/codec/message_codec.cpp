@@ -170,6 +170,7 @@ std::string encode(const Message& message) {
   to.set_cluster(codec::encode_id(message.cluster));
   to.set_generation(message.generation.value);
   to.set_incarnation(message.incarnation.value);
+  to.set_recent_elections(message.recent_elections);
   to.set_from(message.from.value);
   to.set_to(message.to.value);
   to.set_term(message.term.value);
@@ -188,6 +189,7 @@ Result<Message> decode_message(std::string_view bytes) {
                   codec::decode_id<model::ClusterId>(from.cluster(), "raft message: cluster"));
   to.generation = {from.generation()};
   to.incarnation = {from.incarnation()};
+  to.recent_elections = from.recent_elections();
   to.from = {from.from()};
   to.to = {from.to()};
   to.term = {from.term()};

@@ -199,7 +199,7 @@ void RaftMember::take_snapshot(raft::Index applied, uint64_t keep_entries,
 // beyond the election timeout counts in full, because the others have held an election by then.
 raft::Tick RaftMember::tick_at(raft::Tick clock) const {
   const uint64_t passed = clock.value - clock_.value;
-  if (passed > raft::kElectionTicksMax) return {tick_.value + passed};
+  if (passed > raft::kElectionTicksMax * raft_.timeout_factor()) return {tick_.value + passed};
   const uint64_t expected = std::max(wake_at_.value, clock_.value + raft::kHeartbeatTicks);
   return {tick_.value + std::min(passed, expected - clock_.value)};
 }
@@ -270,6 +270,10 @@ void RaftMember::log_role(const raft::RoleChange& change) {
   }
   base::log_info(
       "raft", fmt::format("term {}: this manager {}: {}", change.term.value, what, change.reason));
+  if (change.role != raft::RoleName::leader || raft_.timeout_factor() == 1) return;
+  base::log_warning("raft", fmt::format("elections are frequent, so their timeout is {} times as "
+                                        "long for now; are the managers' disks or processors busy?",
+                                        raft_.timeout_factor()));
 }
 
 void RaftMember::log_refusal(const raft::RefusedMessage& refused) {

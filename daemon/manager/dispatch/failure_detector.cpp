@@ -35,7 +35,8 @@ void FailureDetector::note_leader() {
   const raft::Raft& raft = queue_.member().raft();
   const bool has_restarted = !outage_from_ && raft.configuration().is_voter(raft.self());
   if (has_restarted && !queue_.leading()) restarts_until_ = now + dispatcher::kLeaderlessMax;
-  if (was_outage) restarts_until_ = now + dispatcher::kRestartLease;
+  // With a lengthened election timeout, this manager may have noticed an outage too late to tell.
+  if (was_outage || raft.timeout_factor() > 1) restarts_until_ = now + dispatcher::kRestartLease;
   outage_from_ = std::chrono::nanoseconds::max();
 }
 
@@ -52,7 +53,8 @@ bool FailureDetector::may_have_missed_restarts() const {
 }
 
 void FailureDetector::update_timing() {
-  const dispatcher::Timing timing = timing_of(queue_.store());
+  dispatcher::Timing timing = timing_of(queue_.store());
+  timing.lease_factor = static_cast<int>(queue_.member().raft().timeout_factor());
   leases_.set_timing(timing);
   first_lease_.follow(timing, base::mono_now());
 }
@@ -134,6 +136,7 @@ void FailureDetector::arm_timer() {
 
 void FailureDetector::expire_leases() {
   if (!queue_.leading()) return;  // the next leader grants new leases
+  update_timing();
   const dispatcher::Expiry expiry = leases_.expire(base::mono_now());
   if (!expiry.extended.empty()) {
     base::log_warning("manager",

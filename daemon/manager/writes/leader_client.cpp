@@ -17,9 +17,13 @@ using std::chrono::milliseconds;
 // How long a caller waits for a leader to perform its write, including elections.
 constexpr milliseconds kWriteLimit{20'000};
 constexpr milliseconds kForwardDeadline{10'000};
-// How long a caller waits while no leader is known.
-constexpr milliseconds kLeaderLimit{5'000};
 constexpr milliseconds kRetryPause{100};
+
+// How long a caller waits while no leader is known: the longest election timeout, and 4 s.
+milliseconds leader_limit(const raft::Raft& raft) {
+  return kTick * static_cast<int64_t>(raft::kElectionTicksMax * raft.timeout_factor()) +
+         milliseconds(4'000);
+}
 
 Error no_leader() {
   return {ErrorKind::unavailable, std::string(kNoLeaderMessage)};
@@ -61,8 +65,8 @@ asio::awaitable<Result<std::string>> LeaderClient::write(Write write, model::Req
     if (outcome) co_return outcome;
     if (alive.expired() && outcome.error().kind == ErrorKind::unknown_outcome) co_return outcome;
     if (alive.expired()) break;
-    // Note when a leader was last known. The retries end after kLeaderLimit without one: an
-    // election takes only a second or two, so this manager is then cut off from the others.
+    // Note when a leader was last known. The retries end after leader_limit() without one: an
+    // election is quicker, so this manager is then cut off from the others.
     if (queue_.leading() || !address.empty()) led = base::mono_now();
     const ErrorKind kind = outcome.error().kind;
     // Retry only after `unavailable` or `unknown_outcome`: another leader may then succeed. All
@@ -75,7 +79,8 @@ asio::awaitable<Result<std::string>> LeaderClient::write(Write write, model::Req
       co_return outcome;
     }
     if (last.kind != ErrorKind::unknown_outcome) last = outcome.error();
-    if (base::mono_now() >= end || base::mono_now() - led >= kLeaderLimit) co_return fail(last);
+    if (base::mono_now() >= end || base::mono_now() - led >= leader_limit(queue_.member().raft()))
+      co_return fail(last);
     if (seen == leader_changes_) co_await leader_changed_.changed_within(kRetryPause);
   }
   // The manager is stopping. If an attempt's outcome is unknown, as after a failure of the leader's
@@ -85,7 +90,7 @@ asio::awaitable<Result<std::string>> LeaderClient::write(Write write, model::Req
 }
 
 asio::awaitable<Status> LeaderClient::fresh() {
-  const auto end = base::mono_now() + kLeaderLimit;
+  const auto end = base::mono_now() + leader_limit(queue_.member().raft());
   const Alive alive = alive_;
   while (!alive.expired()) {
     const uint64_t seen = leader_changes_;
@@ -101,7 +106,7 @@ asio::awaitable<void> LeaderClient::finish_election() {
   // A newly elected leader can't serve until it knows what earlier leaders have committed. That
   // takes only one disk flush, so wait for it here instead of sending the caller to another
   // manager.
-  const auto end = base::mono_now() + kLeaderLimit;
+  const auto end = base::mono_now() + leader_limit(queue_.member().raft());
   const Alive alive = alive_;
   while (queue_.member().raft().is_leader() && !queue_.leading() && base::mono_now() < end) {
     co_await leader_changed_.changed_within(kRetryPause);

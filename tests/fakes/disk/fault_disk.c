@@ -5,6 +5,7 @@
 //
 //   eio PART     the next flush of a file with PART in its path fails once; the file is then removed
 //   hang PART    flushes of such files wait until the line is gone
+//   slow PART    flushes of such files take 0.8 s longer
 //   full PART    writes to such files are refused with ENOSPC while the line is there
 //
 // The line `freeze` affects all files under SKEP_FAULT_BELOW: their reads, writes and flushes wait
@@ -150,6 +151,7 @@ static int flush(int fd, const char* name) {
   if (!is_log_file(fd, path)) return real(fd);
   const struct timespec moment = {0, 20 * 1000 * 1000};
   while (asked("hang", path)) nanosleep(&moment, NULL);
+  if (asked("slow", path)) nanosleep(&(struct timespec){0, 800 * 1000 * 1000}, NULL);
   const bool fails = asked("eio", path);
   if (fails) unlink(getenv("SKEP_FAULT_CONTROL"));
   pthread_mutex_lock(&lock);

@@ -19,8 +19,14 @@ Configuration members() {
 }
 
 Message message(MessageBody body) {
-  return {model::ClusterId{{7, 9}}, Generation{2}, Incarnation{5}, RaftId{1}, RaftId{3}, Term{8},
-          std::move(body)};
+  return {model::ClusterId{{7, 9}},
+          Generation{2},
+          Incarnation{5},
+          RaftId{1},
+          RaftId{3},
+          Term{8},
+          std::move(body),
+          4};
 }
 
 AppendRequest append() {
@@ -72,6 +78,7 @@ TEST_CASE("every raft message round-trips") {
     const Result<Message> read = decode_message(sent);
     REQUIRE(read);
     CHECK(read->body.index() == body.index());
+    CHECK(read->recent_elections == 4);
     CHECK(encode(*read) == sent);
   }
 }

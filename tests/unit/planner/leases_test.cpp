@@ -51,6 +51,19 @@ TEST_CASE("heartbeats renew a lease, and three missed ones expire it") {
   CHECK(leader.deaths == Deaths{{1, 5200ms}});
 }
 
+TEST_CASE("leases grow with raft's election timeout, and shrink with it again") {
+  LeaseHolder leader(3);
+  leader.leases.set_timing({.lease_factor = 4});
+  leader.run_until(2500ms);
+  leader.beating.erase(1);
+  leader.run_until(15s);
+  leader.leases.set_timing({});
+  leader.run_until(30500ms);
+  leader.beating.erase(2);
+  leader.run_until(60s);
+  CHECK(leader.deaths == Deaths{{1, 14200ms}, {2, 33400ms}});
+}
+
 // Regression: only a stall that ended more than a heartbeat after an expiry was noticed.
 TEST_CASE("a stalled leader expires no live node, whenever and however long it stalls",
           "[endurance]") {

@@ -38,6 +38,83 @@ TEST_CASE("followers need no ticks while heartbeats arrive, and notice a dead le
   CHECK(group.raft(3).leader() != RaftId{1});
 }
 
+// Regression: with a fixed timeout, each election was given up before its second disk write ended.
+TEST_CASE("members with slow disks elect a leader, and keep it most of the time") {
+  const uint64_t write_ticks = GENERATE(kElectionTicksMax - 4, 2 * kElectionTicksMax);
+  Group group(voters({1, 2, 3}), 3, GENERATE(1u, 2u, 3u));
+  group.slow_disks = {1, 2, 3};
+  std::map<uint64_t, uint64_t> waited;  // by member
+  uint64_t ticks_with_leader = 0;
+  constexpr uint64_t kTicks = 4000;
+  for (uint64_t tick = 0; tick < kTicks; ++tick) {
+    group.run(1);
+    for (uint64_t id = 1; id <= 3; ++id) {
+      if (!group.member(id).asked || ++waited[id] < write_ticks) continue;
+      waited[id] = 0;
+      group.flush(id);
+    }
+    const std::optional<uint64_t> leader = group.leader();
+    if (!leader || !group.raft(*leader).leader_is_ready()) continue;
+    ++ticks_with_leader;
+    if (tick % 10 == 0) group.propose(*leader, "x");
+  }
+  CHECK(ticks_with_leader > kTicks * 2 / 3);
+}
+
+namespace {
+
+// Three voters whose leaders' disks have stalled in turn, until the timeout can't grow any more.
+// Member 1 leads.
+Group three_after_many_elections() {
+  Group group = three_led_by_one();
+  for (uint64_t stalls = 1; stalls < kRecentElectionsMax; ++stalls) {
+    const uint64_t leader = *group.leader();
+    group.slow_disks = {leader};
+    group.propose(leader, "x");
+    REQUIRE(group.run_until([&] { return group.leader().value_or(leader) != leader; }));
+    group.slow_disks = {};
+    group.run(1);
+  }
+  group.step(*group.leader(), TransferLeadership{{1}});
+  group.run(1);
+  REQUIRE(group.leader() == 1u);
+  REQUIRE(group.raft(1).timeout_factor() == 8);
+  return group;
+}
+
+}  // namespace
+
+TEST_CASE("planned transfers of leadership don't lengthen the election timeout") {
+  Group group = three_led_by_one();
+  for (uint64_t from = 0; from < 6; ++from) {
+    group.step(from % 3 + 1, TransferLeadership{{(from + 1) % 3 + 1}});
+    group.run(1);
+  }
+  CHECK(group.raft(1).term() == Term{7});
+  CHECK(group.raft(1).timeout_factor() == 1);
+}
+
+TEST_CASE("the election timeout returns to its usual length under a leader that lasts") {
+  Group group = three_after_many_elections();
+  group.run((8 + 4 + 2) * kElectionTicksMin * kTimeoutsToForgetElection + 2 * kHeartbeatTicks);
+  for (uint64_t id = 1; id <= 3; ++id) CHECK(group.raft(id).timeout_factor() == 1);
+  CHECK(group.leader() == 1u);
+}
+
+// Otherwise nodes would stay with the old leader while their leases at the new one expire.
+// Guard: settle_term takes recent_elections from the leader.
+TEST_CASE("restarted followers wait as long as their leader before they replace it") {
+  Group group = three_after_many_elections();
+  for (const uint64_t id : {2u, 3u}) {
+    group.crash(id);
+    group.restart(id);
+  }
+  group.run(2 * kHeartbeatTicks);
+  group.dropped_by_the_network = cut_off(1);
+  REQUIRE(group.run_until([&] { return group.raft(2).is_leader() || group.raft(3).is_leader(); }));
+  CHECK_FALSE(group.raft(1).is_leader());
+}
+
 // Guard: advance_election sends a granted vote only when vote_is_durable.
 TEST_CASE("a vote is durable before it is sent (trap 3)") {
   Group group(voters({1, 2, 3}), 3);

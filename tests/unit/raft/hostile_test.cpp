@@ -103,6 +103,15 @@ TEST_CASE("a second leader in one term is refused (trap 11)") {
   CHECK(group.raft(to).leader() == RaftId{1});
 }
 
+TEST_CASE("a message can't lengthen the election timeout beyond its limit") {
+  Group group = three_led_by_one();
+  Message hostile = message(3, 2, 2, AppendRequest{{}, {}, {}, {}, 1});
+  hostile.recent_elections = kRecentElectionsMax + 1;
+  group.step(2, hostile);
+  CHECK(group.member(2).refused.size() == 1);
+  CHECK(group.raft(2).timeout_factor() == 1);
+}
+
 TEST_CASE("a message can't use up the terms") {
   Group group = three_led_by_one();
   group.step(2, message(3, 2, uint64_t{1} << 62, AppendRequest{{}, {}, {}, {}, 1}));
