@@ -406,6 +406,8 @@ asio::awaitable<void> NodeCopies::recover_later(CopyRecord& record) {
   // because a user can't unpause a task's container by hand.
   for (int attempt = 1; !done && (attempt < kRecoveryAttempts || !record.paused.empty());
        ++attempt) {
+    if (attempt == kRecoveryAttempts)
+      warn_on_error(done, "still can't resume the containers of volume " + record.volume);
     co_await async::sleep_for(backoff.next());
     done = co_await recover(record);
   }
