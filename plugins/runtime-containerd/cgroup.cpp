@@ -92,6 +92,14 @@ bool is_unified() {
   return fs::exists(kMountPoint / "cgroup.controllers", error);
 }
 
+bool set_frozen(const std::string& path, bool frozen) {
+  const bool v2 = is_unified();
+  const fs::path file = v2 ? below(kMountPoint, path) / "cgroup.freeze"
+                           : below(kMountPoint / "freezer", path) / "freezer.state";
+  const char* state = frozen ? (v2 ? "1" : "FROZEN") : (v2 ? "0" : "THAWED");
+  return os::write_file(file, state, /*flags=*/0).has_value();
+}
+
 bool can_limit_swap() {
   std::error_code error;
   if (!is_unified()) return fs::exists(kMountPoint / "memory/memory.memsw.limit_in_bytes", error);

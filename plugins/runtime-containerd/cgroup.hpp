@@ -23,6 +23,9 @@ bool was_oom_killed(const std::string& path);
 // Kills what is left in the container's cgroup and removes it with its children, in every
 // hierarchy. Blocks. Throws Failure(SKEP_E_BUSY) if it still has processes after 5 s.
 void remove_cgroup(const std::string& path);
+// Freezes or thaws the cgroup without containerd's knowledge, and doesn't wait for the result.
+// Returns false if that can't be requested, as when the cgroup is gone.
+bool set_frozen(const std::string& path, bool frozen);
 // Whether the kernel counts swap for each cgroup. If not, runc refuses a limit on swap.
 bool can_limit_swap();
 // True on a machine whose controllers are all in cgroup v2.

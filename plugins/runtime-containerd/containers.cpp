@@ -332,7 +332,25 @@ Containers::TaskState Containers::live_state(const std::string& id) {
 
 void Containers::set_paused(const std::string& id, bool paused) {
   // PauseTaskRequest has the same fields as ResumeTaskRequest.
-  rpc_.call<Empty>(paused ? "Tasks/Pause" : "Tasks/Resume", for_task<tasks::PauseTaskRequest>(id));
+  const auto call = [&] {
+    rpc_.call<Empty>(paused ? "Tasks/Pause" : "Tasks/Resume",
+                     for_task<tasks::PauseTaskRequest>(id));
+  };
+  try {
+    call();
+  } catch (const Failure&) {
+    if (paused || task_state(id) != TaskState::paused) throw;
+    // If another program has thawed the container, runc refuses to resume it, and containerd calls it
+    // paused for ever. Freezing it again makes the two agree.
+    const std::string cgroup = cgroup_path(request_of(record(id)));
+    if (!set_frozen(cgroup, /*frozen=*/true)) throw;
+    try {
+      call();
+    } catch (const Failure&) {
+      set_frozen(cgroup, /*frozen=*/false);
+      throw;
+    }
+  }
 }
 
 json Containers::pause(const json& request) {

@@ -436,6 +436,25 @@ TEST_CASE_METHOD(Runtime, "a paused program can be updated, and still gets its s
   CHECK(call("pause", pause).status == SKEP_E_PRECONDITION);
 }
 
+// Regression: it stayed "paused" for ever, so it couldn't be stopped, and no backup of its volume began.
+TEST_CASE_METHOD(Runtime, "a paused container that another program has thawed can be resumed") {
+  const json box = run_trapping("trap 'exit 7' TERM");
+  const auto pause_and_thaw = [&] {
+    ok("pause", with(box, {{"paused", true}}));
+    const fs::path v1 =
+        "/sys/fs/cgroup/freezer" / fs::relative(cgroup_of(box), "/sys/fs/cgroup/pids");
+    std::ofstream file(fs::exists("/sys/fs/cgroup/freezer") ? v1 / "freezer.state"
+                                                            : cgroup_of(box) / "cgroup.freeze");
+    REQUIRE(file << (fs::exists("/sys/fs/cgroup/freezer") ? "THAWED" : "0") << std::flush);
+  };
+  pause_and_thaw();
+  ok("pause", with(box, {{"paused", false}}));
+  CHECK(ok("inspect", box).at("state") == "running");
+  pause_and_thaw();
+  ok("stop", with(box, {{"grace_ms", 20'000}}));
+  CHECK(exit_code(box) == 7);
+}
+
 TEST_CASE_METHOD(Runtime, "after release, keep_files keeps the files; otherwise the exit stays") {
   const std::string counts_runs = "read n </n; echo $((n+1)) >/n; exit $((n+1))";
   const json kept = create(counts_runs, {{"keep_files", true}, {"files_only", true}});
