@@ -444,7 +444,7 @@ Status ServiceChecks::check_floor(const Decision& decision, const Slots& slots) 
     const bool died =
         task ? task->status.state == TaskState::failed : before->wanted() && before->node;
     // A node that shuts down stops its tasks even if it can't tell the managers first.
-    const bool was_stopped = serves(before) && task && task->status.state == TaskState::shutdown;
+    const bool was_stopped = serves(before) && task && task->status.interrupted && task->ended();
     if (!before->ended() && (died || was_stopped || !may_stay(decision.after, *before)))
       floor_.reset();
   });
