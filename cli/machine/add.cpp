@@ -136,6 +136,13 @@ class Addition {
                       "will show wrong ages: see `timedatectl`",
                       std::chrono::abs(facts.front().clock_ahead).count()),
           stderr);
+    for (const Facts& one : facts) {
+      if (one.has_ca_certificates) continue;
+      say(fmt::format("WARNING: {} has no root certificates, so it can't use public registries or "
+                      "Let's Encrypt: install ca-certificates there, and reboot it",
+                      one.target),
+          stderr);
+    }
     return {};
   }
 

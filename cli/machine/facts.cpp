@@ -59,6 +59,7 @@ Result<Facts> parse_facts(std::string_view survey, model::WallTime now) {
   for (const std::string& port : values_of(survey, "port")) facts.ports.insert(port);
   facts.is_in_swarm = value("swarm") == "yes";
   facts.has_wireguard = value("wireguard") == "yes";
+  facts.has_ca_certificates = value("ca_certificates") == "yes";
   if (value("installed") == "archive") facts.installed = Installed::archive;
   if (value("installed") == "package") facts.installed = Installed::package;
   facts.build = value("build");

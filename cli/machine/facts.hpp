@@ -36,6 +36,7 @@ struct Facts {
   std::set<std::string> ports;         // in use: "TCP 22"
   bool is_in_swarm = false;            // Docker's
   bool has_wireguard = false;
+  bool has_ca_certificates = false;  // the roots with which it verifies public servers
   Installed installed = Installed::no;
   std::string build;               // of the archive whose skepd runs; empty: none does
   std::string state = "inactive";  // Docker's LocalNodeState, or "stopped" for a node without skepd

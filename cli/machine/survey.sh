@@ -8,6 +8,9 @@ ip -o -4 address show up scope global | awk '{ sub("/.*", "", $4); print "interf
 ss -Hlntu | awk '{ sub(".*:", "", $5); print "port=" toupper($1), $5 }'
 [ ! -e /var/lib/docker/swarm/state.json ] || echo swarm=yes
 if [ -d /sys/module/wireguard ] || modprobe -nq wireguard; then echo wireguard=yes; fi
+for bundle in ssl/certs/ca-certificates.crt pki/ca-trust/extracted/pem/tls-ca-bundle.pem ssl/ca-bundle.pem ssl/cert.pem; do
+  [ ! -s /etc/$bundle ] || echo ca_certificates=yes
+done
 
 if [ -e /usr/bin/skepd ]; then
   echo installed=package

@@ -71,7 +71,9 @@ def test_a_link_that_dies_during_the_copy_leaves_nothing(pair):
 def test_a_second_run_finishes_the_cluster(pair):
     one, two = pair
     with changed(two, "ip rule add pref 9 dport 4789 blackhole", "ip rule del pref 9"):
-        add(fails="all have joined, but .* on UDP 4789")
+        one.shell("mkdir -p /etc/ssl; echo roots >/etc/ssl/cert.pem")
+        printed = add(fails="all have joined, but .* on UDP 4789")
+    assert "second has no root certificates" in printed and printed.count("root certificates") == 1
     laptop.shell("rm -r .docker")
     add("second", fails="it is in another cluster")
     printed = add()
