@@ -151,6 +151,8 @@ bool Progress::finished_by_update(const ProgressView& view, ProgressStep& step) 
   // "rollback_completed": if a rollback only adds tasks, they may not be running yet (moby issue
   // 35312).
   if (state != "completed" || converged_at_) return false;
+  if (shows_message_)
+    step.lines.push_back({.name = "overall progress", .text = view.update_message});
   add_warning(view, step);
   step.end = ProgressEnd::succeeded;
   return true;
@@ -213,8 +215,9 @@ ProgressStep Progress::step(const ProgressView& view, model::WallTime now) {
   // In two stages of an update the tasks would show no progress, so show only the update's message.
   // While the update waits for another service, no new task exists yet. During a rebalance, new
   // tasks have the same spec as old ones.
-  if (view.update_stage == model::kAwaitsService || view.update_stage == model::kRebalancing)
-    return {.lines = {{.name = "overall progress", .text = view.update_message}}};
+  shows_message_ =
+      view.update_stage == model::kAwaitsService || view.update_stage == model::kRebalancing;
+  if (shows_message_) return {.lines = {{.name = "overall progress", .text = view.update_message}}};
   draw_tasks(view, step.lines);
   if (complete_ && converged_at_ && now - *converged_at_ >= view.monitor) {
     step.lines.push_back({.name = "verify", .text = "Service " + view.service + " converged"});

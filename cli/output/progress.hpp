@@ -72,6 +72,7 @@ class Progress {
   bool drawn_ = false;
   bool complete_ = false;  // all tasks were running at the last poll
   bool rolling_back_ = false;
+  bool shows_message_ = false;  // the last poll showed the update's message instead of its tasks
   std::map<std::string, uint64_t> line_of_slot_;  // key: slot, or node of a global service
   std::optional<model::WallTime> converged_at_;
 };

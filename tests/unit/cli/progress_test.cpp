@@ -139,6 +139,18 @@ TEST_CASE("the stage of an update decides, whatever its message says") {
   CHECK(Progress().step(view, {0}).end == ProgressEnd::failed);
 }
 
+TEST_CASE("the last line of a rebalance says that it has completed") {
+  Progress progress;
+  ProgressView view = view_of(1, {"running"});
+  view.update_state = "updating";
+  view.update_stage = "rebalancing";
+  progress.step(view, {0});
+  view.update_state = "completed";
+  view.update_stage = "";
+  view.update_message = "rebalance completed";
+  CHECK(line_of(progress.step(view, {0}), "overall progress") == "rebalance completed");
+}
+
 TEST_CASE("an update or a rollback that ended without all of its tasks is a failure") {
   for (const std::string kind : {"", "rollback_"}) {
     Progress progress;
