@@ -255,7 +255,8 @@ class Assessment {
       }
     }
     const std::string time = model::time_text(first);
-    return first ? "the first expires on " + time.substr(0, time.find('T')) : "not known";
+    return first ? "the first node certificate expires on " + time.substr(0, time.find('T'))
+                 : "not known";
   }
 
   // Lists the names whose certificates end first. Empty if no service has a name.
