@@ -71,6 +71,19 @@ def test_a_name_that_points_elsewhere_is_ordered_once_it_is_corrected(ca, tmp_pa
 
 
 @after(test_the_guide_is_followed)
+def test_new_settings_end_the_pause_after_failed_tries(ca, tmp_path):
+    point("paused.test", OUTSIDE)
+    with background(*FROM_OUTSIDE, "busybox", "httpd", "-fv", "-h", tmp_path, errors=tmp_path / "log"):
+        create_site(node1, "paused", "paused.test")
+        eventually(lambda: (tmp_path / "log").read_text().count("response:404") >= 6, within_s=120)  # now it pauses for 32 s
+        before = ca.orders()
+        node1.skep("https setup --skip-check")
+        eventually(ca.orders, before + 1, within_s=20)
+    served("paused.test", ca.root)
+    node1.skep("https setup --skip-check=false")
+
+
+@after(test_the_guide_is_followed)
 def test_a_name_that_only_the_ca_can_reach_gets_its_certificate(ca):
     point("nat.test", "192.0.2.1")
     create_site(node1, "nat", "nat.test")

@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/https/site_certificates.hpp"
 
+#include <utility>
+
 #include "core/https/certificates.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"
@@ -53,6 +55,8 @@ void SiteCertificates::start_due(const Alive& alive) {
     });
   }
   const std::set<std::string> due = https::due_hosts(queue_.store(), queue_.now());
+  // New settings may be the cure, so the operator shouldn't have to wait out a pause to see that.
+  if (std::exchange(tried_settings_, cluster->https) != cluster->https) tries_.clear();
   std::erase_if(tries_, [&](const auto& one) { return !due.contains(one.first); });
   // The longest wait comes first, so that names that keep failing can't starve the others.
   std::set<std::pair<base::MonoTime, std::string>> waiting;
@@ -92,6 +96,7 @@ asio::awaitable<void> SiteCertificates::obtain(Alive alive, AcmeJob job, int tri
     });
   }
   busy_.erase(job.host);
+  if (job.settings != tried_settings_) co_return;
   tries_[job.host].next =
       base::mono_time() + std::chrono::seconds(1 << std::min(tries - 1, kPauseDoublingsMax));
 }

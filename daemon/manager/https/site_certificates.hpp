@@ -44,7 +44,8 @@ class SiteCertificates {
   LeaderClient& leader_;
   model::IdSource& ids_;
   std::map<std::string, Tries> tries_;
-  std::set<std::string> busy_;  // hosts for which obtain() runs
+  model::HttpsSettings tried_settings_;  // those with which `tries_` were made
+  std::set<std::string> busy_;           // hosts for which obtain() runs
   std::atomic<bool> stopping_ = false;
   std::mutex account_mutex_;  // guards the next three, and lets one thread create the account
   Status account_;            // the last result of ensure_account()
