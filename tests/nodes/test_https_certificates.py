@@ -91,6 +91,16 @@ def test_a_name_that_only_the_ca_can_reach_gets_its_certificate(ca):
 
 
 @after(test_the_guide_is_followed)
+def test_a_ca_with_an_unknown_root_is_reported_with_the_flag_that_helps(ca, tmp_path):
+    node1.skep("https setup --directory-ca", self_signed(tmp_path / "other", f"IP:{OUTSIDE}")[0])
+    point("trust.test", node2.address)
+    create_site(node1, "trust", "trust.test")
+    wait_for_problem("trust.test", "can't verify the CA's TLS certificate.*--directory-ca")
+    node1.skep("https setup --directory-ca", ca.tls[0])
+    served("trust.test", ca.root)
+
+
+@after(test_the_guide_is_followed)
 def test_an_order_that_the_ca_refuses_waits_with_the_reason(ca):
     before = ca.orders()
     point("closed.test", node2.address)

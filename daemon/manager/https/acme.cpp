@@ -31,6 +31,9 @@ constexpr auto kAcmeUser = static_cast<uid_t>(base::SandboxUser::acme);
 constexpr const char* kRootBundles[] = {"/etc/ssl/certs/ca-certificates.crt",
                                         "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
                                         "/etc/ssl/ca-bundle.pem", "/etc/ssl/cert.pem"};
+constexpr char kTrustAdvice[] =
+    "; install ca-certificates on all managers, or give your own CA's root certificate to "
+    "`skep https setup --directory-ca`";
 
 bool is_over(const AcmeJob& job) {
   return *job.stopping || base::mono_time() >= job.deadline;
@@ -87,7 +90,8 @@ Status enter_acme_folder(const AcmeJob& job) {
     if (roots.empty()) roots = os::read_or_empty(bundle);
   }
   if (roots.empty())
-    return fail(ErrorKind::precondition, "the leader trusts no CA; install ca-certificates there");
+    return fail(ErrorKind::precondition,
+                std::string("the leader has no root certificates") + kTrustAdvice);
   // A minimal system has no such folder to mount on.
   if (access("/etc/ssl", F_OK) != 0)
     SKEP_TRY(base::make_folder("/etc/ssl", base::FolderMode::passable));
@@ -123,8 +127,11 @@ tl::unexpected<Error> acme_failure(const std::string& output) {
         limited ? ErrorKind::exhausted : ErrorKind::denied,
         "the CA says: " + model::replace_all(detail.substr(0, detail.rfind('"')), "\\", ""));
   }
-  if (const std::string why = rest_of_line(" failed: "); !why.empty())
-    return fail(ErrorKind::unavailable, "the leader can't reach the CA: " + why);
+  const std::string why = rest_of_line(" failed: ");  // in libcurl's words
+  if (why.starts_with("SSL peer certificate"))
+    return fail(ErrorKind::precondition,
+                std::string("the leader can't verify the CA's TLS certificate") + kTrustAdvice);
+  if (!why.empty()) return fail(ErrorKind::unavailable, "the leader can't reach the CA: " + why);
   return fail(ErrorKind::internal, "the ACME client failed on the leader: " + rest_of_line(""));
 }
 
