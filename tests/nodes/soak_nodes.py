@@ -220,6 +220,8 @@ class Soak:
         soon(lambda: sorted(node1.managers().values()), ["Leader", "Reachable", "Reachable"])
         soon(node1.count_ready, len(NODES))
         soon(lambda: [len(node1.running(name)) for name in ("site_web", "site_db")], [len(NODES), 1])
+        # A backup pauses the database. If it stays listed so, no later backup has its volume, even if it answers queries.
+        soon(lambda: [one["Names"] for one in node5.get("/containers/json") if one["State"] == "paused"], [])
         served(SITE, self.ca.root, within_s=LIMIT_S)
         expect_rows(self.rows())
 
