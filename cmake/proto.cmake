@@ -2,7 +2,7 @@
 #
 # Paths are always relative to the root of the tree: `import "core/model/codec/task.proto"` in a .proto, `#include
 # "core/model/codec/task.pb.h"` in C++. Generated files exist only in the build folder and are included as SYSTEM
-# headers. They are large and nobody reads them, so they are compiled with -Oz and without our warnings.
+# headers. They are large and nobody reads them, so they are compiled without our warnings.
 find_package(Protobuf REQUIRED)
 
 # skep_proto_library(name PROTOS file.proto ... [LINK other_proto_libraries ...])

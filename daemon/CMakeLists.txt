@@ -10,7 +10,9 @@ find_library(SKEP_JEMALLOC jemalloc REQUIRED)
 add_executable(skepd main.cpp)
 target_compile_definitions(skepd PRIVATE SKEP_VERSION="${SKEP_VERSION}")
 # Of an inline function's copies the linker takes the first, so those that are optimised for speed go first.
-target_link_libraries(skepd PRIVATE skep_store skep_planner skep_rpc skep_manager
+# main.cpp precedes all libraries, and has Asio's event loop, so it must be optimised for speed too.
+set(SKEP_HEADERS leader)
+target_link_libraries(skepd PRIVATE skep_store skep_planner skep_rpc skep_manager skep_async skep_codec skep_docker_json
   skep_membership skep_api ${SKEP_SYSTEMD} ${SKEP_JEMALLOC})
 skep_warnings(skepd)
 # skepd starts these from its own folder, and skep-archive from that of the drivers.
