@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/base/printable.hpp"
 
+#include <algorithm>
 #include <array>
 #include <bit>
 #include <cstdint>
@@ -38,6 +39,8 @@ size_t printable_length(std::string_view text) {
 
 std::string printable(std::string_view text) {
   constexpr std::string_view kNibbles = "0123456789abcdef";
+  const auto is_plain_ascii = [](char byte) { return byte >= ' ' && byte <= '~'; };
+  if (std::ranges::all_of(text, is_plain_ascii)) return std::string(text);  // nearly all text is
   std::string safe;
   safe.reserve(text.size());
   while (!text.empty()) {

@@ -652,7 +652,8 @@ void report_status(store::Draft& draft, model::NodeId node,
     status.message = cut(std::move(status.message));
     status.error = cut(std::move(status.error));
     if (status.container)
-      status.container->container_id = cut(status.container->container_id, kContainerIdBytesMax);
+      status.container->container_id =
+          cut(std::move(status.container->container_id), kContainerIdBytesMax);
     status.host_ports.resize(std::min(status.host_ports.size(), model::kHostPortsMax));
     for (model::PortConfig& port : status.host_ports) port.name.clear();
     std::vector<std::string>& volumes = status.nonlocal_volumes;
@@ -668,9 +669,9 @@ void report_status(store::Draft& draft, model::NodeId node,
     if (status.state != task->status.state) status.applied_at = now;
     model::Task updated = *task;
     updated.status = std::move(status);
-    draft.put(updated);
-    if (updated.ended() && updated.status.reserves_addresses)
-      limit_reserved_addresses(draft, updated);
+    const bool keeps_addresses = updated.ended() && updated.status.reserves_addresses;
+    draft.put(std::move(updated));
+    if (keeps_addresses) limit_reserved_addresses(draft, *draft.task(report.task));
   }
 }
 
