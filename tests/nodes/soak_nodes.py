@@ -174,6 +174,8 @@ class Soak:
         node1.skep("swarm update --snapshot-interval 500")  # the log is in memory, and must be at its full length early
         node1.skep("swarm update --task-history-limit 0")  # ended tasks would keep their containers, more with each fault
         node1.skep(f"https setup --agree-tos --skip-check --private-domain internal {self.ca.flags}")
+        for number in range(500):  # or a short run would take its first snapshot between the censuses, which looks like a leak
+            node1.delete("/configs/" + node1.post("/configs/create", {"Name": f"filler{number}", "Data": "bm90ZQ=="})["ID"])
         push_postgres()
         for node in NODES:
             node.skep("pull -q", BUSYBOX)
