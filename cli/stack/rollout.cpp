@@ -11,12 +11,15 @@
 #include "core/base/printable.hpp"
 #include "core/base/text.hpp"
 #include "core/model/rollout.hpp"
+#include "core/rules/https_label.hpp"
 
 namespace skep::cli {
 namespace {
 
 constexpr int kSlotFailuresMax = 3;
 constexpr std::chrono::seconds kUnplacedMax{30};
+// Long enough for a node to withdraw its warning about the label's previous port.
+constexpr std::chrono::seconds kClosedPortMax{10};
 constexpr model::Nanoseconds kStackMonitorDefault = std::chrono::seconds(5);
 
 bool has_failed(const Json& task) {
@@ -57,6 +60,17 @@ std::map<std::string, SlotSummary> slots_in(const Json& service, const Json& tas
     }
   }
   return slots;
+}
+
+// Names a port of the label skep.https on which a task of `service` doesn't listen; else empty.
+std::string closed_site_port(const Json& service, const Json& tasks) {
+  for (const Json& task : tasks) {
+    const std::string warning = text_at(task, "/Status/Err");
+    if (task["ServiceID"] == service["ID"] && text_at(task, "/DesiredState") == "running" &&
+        warning.starts_with(model::kSitePortsClosed))
+      return "a task " + warning + " (use the container's own port, which must be open on 0.0.0.0)";
+  }
+  return "";
 }
 
 }  // namespace
@@ -142,6 +156,18 @@ Rollout::Verdict Rollout::judge(const Json& service, const Json& tasks, Watched&
             counts + " ended with exit code 0" +
                 (again ? ", and will start again; restart: \"no\" runs it once" : "")};
   }
+  return judge_running(service, tasks, watched, {counts, running, failures}, now);
+}
+
+Rollout::Verdict Rollout::judge_running(const Json& service, const Json& tasks,
+                                        const Watched& watched, const Counts& counts,
+                                        model::WallTime now) const {
+  const std::string closed = closed_site_port(service, tasks);
+  if (kind_ == Kind::deploy && watched.changed && !closed.empty()) {
+    // A new task may still be starting, and has until the deadline.
+    const bool is_wrong = !watched.restarts && now - watched.since > kClosedPortMax;
+    return {is_wrong ? ProgressEnd::failed : ProgressEnd::waiting, closed};
+  }
   const int64_t monitor_ns = integer_at(service, "/Spec/UpdateConfig/Monitor");
   const bool is_young = now - watched.since <
                         (monitor_ns > 0 ? model::Nanoseconds(monitor_ns) : kStackMonitorDefault);
@@ -149,9 +175,10 @@ Rollout::Verdict Rollout::judge(const Json& service, const Json& tasks, Watched&
   const bool is_changed_site =
       watched.changed && !text_at(service, "/Spec/Labels/skep.https").empty();
   const bool goes_on =
-      model::is_among(update, "updating rollback_started") ||
-      ((watched.restarts || is_changed_site || failures > 0) && running > 0 && is_young);
-  return {goes_on ? ProgressEnd::waiting : ProgressEnd::succeeded, counts + " running"};
+      model::is_among(text_at(service, "/UpdateStatus/State"), "updating rollback_started") ||
+      ((watched.restarts || is_changed_site || counts.failures > 0) && counts.running > 0 &&
+       is_young);
+  return {goes_on ? ProgressEnd::waiting : ProgressEnd::succeeded, counts.text + " running"};
 }
 
 ProgressStep Rollout::step(const Json& services, const Json& tasks, model::WallTime now) {

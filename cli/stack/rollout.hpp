@@ -3,7 +3,8 @@
 // A service is *up* when each slot has a task of its current spec that runs or has completed. A
 // changed service must stay up for its monitor period. A service has failed when its update or its
 // job has failed, or when a slot is no longer restarted or has failed three times. (Many programs
-// crash once or twice before their database is ready.)
+// crash once or twice before their database is ready.) A changed service also has to listen on the
+// ports of its label skep.https, or its site would be down after a successful deploy.
 //
 // An unchanged service is watched only if it was up or updating at the start, or if the deploy
 // changed nothing. So a service that was already broken doesn't roll back a good deploy, but a
@@ -50,6 +51,13 @@ class Rollout {
   };
   Verdict judge(const Json& service, const Json& tasks, Watched& watched,
                 model::WallTime now) const;
+  struct Counts {
+    std::string text;  // as "3/3"
+    int64_t running, failures;
+  };
+  // The rest of judge(), for a service all of whose tasks run.
+  Verdict judge_running(const Json& service, const Json& tasks, const Watched& watched,
+                        const Counts& counts, model::WallTime now) const;
 
   Kind kind_;
   model::WallTime deadline_;

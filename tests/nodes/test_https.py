@@ -28,17 +28,20 @@ def test_one_proxy_serves_the_labelled_services_and_leaves_with_them(node):
 
 
 @pytest.mark.endurance
-def test_a_deploy_ends_with_its_urls_and_reports_a_wrong_port(node):
-    def deploy(label):
+def test_a_deploy_ends_with_its_urls_and_fails_on_a_wrong_port(node):
+    def deploy(label, flags="", **options):
         """Returns the last line. The health check passes whatever the port is."""
         web = {"image": HTTPD, "labels": {"skep.https": label}, "healthcheck": {"test": "true", "interval": "1s"}}
-        return node.skep("stack deploy -c - shop", input=json.dumps({"services": {"web": web}})).splitlines()[-1]
+        return node.skep(f"stack deploy {flags} -c - shop", input=json.dumps({"services": {"web": web}}), **options).splitlines()[-1]
 
-    Sites()
-    assert deploy("shop.test:81") == Matching("^https://shop.test needs attention: a task of shop_web doesn't listen on port 81,")
+    sites = Sites()
+    deploy("shop.test:81", "--no-rollback --timeout 15s", fails="shop_web wasn't up in time: a task doesn't listen .*: 81 ", status=1)
     assert deploy("shop.test:80/who") == "https://shop.test/who has a valid certificate."
-    assert deploy("shop.test:80,www.shop.test:82") == Matching("^https://www.shop.test needs attention: .* port 82,")
-    assert node.skep("status", check=False) == Matching("^https +warning +www.shop.test .* port 82,")
+    deploy("shop.test:81/who", fails="shop_web has failed: a task doesn't listen .*: 81 .*was rolled back", status=1)
+    sites.wait_for("shop.test", "/who")
+
+    deploy("shop.test:80,www.shop.test:82", "--detach")
+    eventually(lambda: node.skep("status", check=False), Matching("^https +warning +www.shop.test .* port 82,"))
     [task] = node.tasks("shop_web")
     node.exec(task["Status"]["ContainerStatus"]["ContainerID"], "busybox httpd -p 82")
     eventually(lambda: "listen" not in node.skep("https ls"))

@@ -6,6 +6,7 @@
 #include <nlohmann/json.hpp>
 
 #include "core/base/text.hpp"
+#include "core/rules/https_label.hpp"
 
 namespace skep::cli {
 namespace {
@@ -36,7 +37,7 @@ struct WatchedStack {
         task["Status"]["State"] = state;
         task["Status"]["Err"] = state == "failed"    ? "exit 1"
                                 : state == "pending" ? "no suitable node"
-                                                     : "";
+                                                     : warning;
       }
     }
     const ProgressStep step = rollout.step(services, tasks, at(second));
@@ -45,6 +46,7 @@ struct WatchedStack {
                                               : step.failure;
   }
 
+  std::string warning;  // of the running tasks
   bool nodes_answer = true;
   int replicas = 1, slots = 1, version = 8;
   Rollout rollout{Rollout::Kind::deploy,
@@ -83,6 +85,34 @@ TEST_CASE_METHOD(WatchedStack, "an unchanged service fails a deploy only if it w
   const bool was_up = GENERATE(true, false);
   CHECK(poll(0, "running", was_up ? "running" : "failed") == "waiting");
   CHECK(poll(5, "running", "failed") == (was_up ? "db has failed: exit 1" : "up"));
+}
+
+TEST_CASE_METHOD(WatchedStack, "a changed site is up only when it listens on its label's port") {
+  warning = std::string(model::kSitePortsClosed) + " 81";
+  SECTION("new tasks have until the deadline") {
+    CHECK(poll(0, "running") == "waiting");
+    CHECK(poll(599, "running") == "waiting");
+    CHECK(poll(600, "running").starts_with("app wasn't up in time: a task " + warning));
+    warning.clear();
+    CHECK(poll(600, "running") == "up");
+  }
+  SECTION("tasks that were running have ten seconds, but not in a rollback") {
+    const auto kind = GENERATE(Rollout::Kind::deploy, Rollout::Kind::rollback);
+    rollout = {
+        kind, Json::parse(R"([{"Kind":"service","Name":"app","Action":"update"}])"), {}, at(600)};
+    poll(0, "running");
+    CHECK(poll(10, "running") == (kind == Rollout::Kind::deploy ? "waiting" : "up"));
+    CHECK(poll(11, "running")
+              .starts_with(kind == Rollout::Kind::deploy ? "app has failed: a task " + warning
+                                                         : "up"));
+  }
+  SECTION("an unchanged site doesn't fail the deploy") {
+    rollout = {Rollout::Kind::deploy,
+               Json::parse(R"([{"Kind":"service","Name":"app","Action":"keep"}])"),
+               {},
+               at(600)};
+    CHECK(poll(0, "running") == "up");
+  }
 }
 
 TEST_CASE_METHOD(WatchedStack, "a task on a node that is down isn't up") {
