@@ -91,13 +91,19 @@ def database_rows(node):
                 yield "row", table, database.execute(f"SELECT count(*) FROM {table}").fetchone()[0]
 
 
+def sockets(node):
+    """The addresses of the sockets in all of the node's network namespaces. Only a reader of the listing needs them."""
+    return node.run("bash -c", 'for one in /proc/1/ns/net $(findmnt -rn -t nsfs -o TARGET | grep -F "$0/"); do '
+                               'nsenter --net=$one ss -Htuxanpoe; done || true', node.folder)
+
+
 def take(node, listing):
     """Returns the census, and writes it to the file `listing` with the full names. Call it in `eventually`."""
     try:
         found = [one for look in (process_objects, bpf_entries, machine_objects, database_rows) for one in look(node) if one[2]]
     except (FileNotFoundError, ProcessLookupError, sqlite3.DatabaseError) as error:
         raise Lost(f"{node} has changed during its census: {error}") from error
-    listing.write_text("".join(f"{kind} {name}: {count}\n" for kind, name, count in sorted(found)))
+    listing.write_text("".join(f"{kind} {name}: {count}\n" for kind, name, count in sorted(found)) + sockets(node))
     census = Counter()
     for kind, name, count in found:
         census[kind, VARYING.sub("#", name.replace(f"{node.folder}/", ""))] += count
