@@ -24,7 +24,12 @@ defaults
   # After a reload, the old process closes a connection only with a response that announces it.
   option idle-close-on-response
   option abortonclose
+  # A client that vanishes during a handshake or on a WebSocket keeps an old process alive.
+  # These probes find it within two minutes. The kernel's defaults take over two hours.
   option tcpka
+  clitcpka-idle 60s
+  clitcpka-intvl 10s
+  clitcpka-cnt 6
   timeout http-request 30s
   timeout http-keep-alive 2m
   timeout client 1h

@@ -17,6 +17,7 @@ from sites import PROXY, Sites, Visitor, echoes
 from traffic import OUTSIDE, OUTSIDE_ADDRESS, inside
 
 pytestmark = [pytest.mark.endurance, pytest.mark.cluster(2)]
+TCP_REPAIR = 19  # with this option, a socket closes without telling its peer
 
 
 def site(name, label, order="start-first"):
@@ -124,6 +125,20 @@ def test_new_stacks_renewals_and_a_restart_of_skepd_close_no_connection(sites):
     assert echoes(link)
     assert len(node1.shell(f"ls {node1.folder}/run/secrets/*/shared/*.pem").split()) == 3
     eventually(lambda: node1.skep("net check"))
+
+
+def test_a_client_that_vanishes_keeps_no_old_process_alive(sites):
+    def workers():
+        return set(node1.pids("process:haproxy"))
+
+    eventually(lambda: len(workers()), 1)
+    before, serial = workers(), sites.serial("shop.test")
+    with inside(OUTSIDE), socket.create_connection((node1.address, 443)) as link:
+        link.setsockopt(socket.IPPROTO_TCP, TCP_REPAIR, 1)
+    eventually(lambda: node1.skep("https renew shop.test") or True)
+    eventually(lambda: sites.serial("shop.test") != serial)
+    assert before < workers()
+    eventually(lambda: len(workers()), 1, within_s=150)
 
 
 def test_the_last_of_many_quick_changes_takes_effect(sites):
