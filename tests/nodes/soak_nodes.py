@@ -302,6 +302,8 @@ class Soak:
 
     def count_at_rest(self, title):
         let_lead(node1)
+        for manager in MANAGERS:  # after an election, a follower opens one more connection for its first write
+            soon(lambda: manager.skep("swarm update --task-history-limit 0") or True)
         time.sleep(REST_S)
         counted = self.count(title)
         for node in NEVER_RESTARTED:
