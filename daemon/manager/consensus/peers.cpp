@@ -37,6 +37,8 @@ constexpr size_t kBatchBytesMax = 2 << 20;
 constexpr milliseconds kConnectTimeout{1'000};
 // Redial a peer that accepts nothing for this long.
 constexpr milliseconds kCallDeadline{2'000};
+// Snapshots are rare, so their connection is closed after this long without a chunk.
+constexpr milliseconds kSnapshotIdleMax{2'000};
 // While there is traffic, request an acknowledgement at this interval or after this many bytes. The
 // interval spans several heartbeats, and is well below kReachableFor.
 constexpr milliseconds kAskPeriod{500};
@@ -147,7 +149,9 @@ class Peers::Lane : public std::enable_shared_from_this<Lane> {
 asio::awaitable<void> Peers::Lane::run() {
   while (!over()) {
     if (!may_deliver() && !lost_) {
-      co_await wake_.changed_within(std::chrono::hours(1));
+      const bool may_close = method_ == Method::snapshot && client_;
+      co_await wake_.changed_within(may_close ? kSnapshotIdleMax : std::chrono::hours(1));
+      if (may_close && queue_.empty()) client_.reset();
       continue;
     }
     Status done;

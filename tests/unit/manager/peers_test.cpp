@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/consensus/peers.hpp"
 
+#include <filesystem>
+
 #include "daemon/transport/node_rpc.pb.h"
 #include "tests/unit/transport/world.hpp"
 
@@ -54,6 +56,21 @@ TEST_CASE_METHOD(TwoPeers, "messages arrive, with snapshot chunks on a separate 
   CHECK(batches < 10);                         // messages are batched
   peers.send(message(3, raft::TimeoutNow{}));  // unknown address: dropped
   CHECK_FALSE(peers.reachable(raft::RaftId{3}));
+}
+
+TEST_CASE_METHOD(TwoPeers, "a snapshot's connection is closed once it is idle") {
+  const auto descriptors = [] {
+    return std::distance(std::filesystem::directory_iterator("/proc/self/fd"), {});
+  };
+  peers.set_addresses({{raft::RaftId{2}, place()}});
+  const auto before = descriptors();
+  raft::SnapshotChunk piece{{{4}, {3}, {}}, 0, std::make_shared<const std::string>("x"), 1, true};
+  for (const int count : {1, 2}) {
+    peers.send(message(2, piece));
+    until([&] { return arrived[Method::snapshot] == count; });
+    CHECK(descriptors() > before);
+    until([&] { return descriptors() <= before; });
+  }
 }
 
 // Guard: the comparison of nodes in Lane::dial.
