@@ -24,17 +24,21 @@ defaults
   # After a reload, the old process closes a connection only with a response that announces it.
   option idle-close-on-response
   option abortonclose
-  # A client that vanishes during a handshake or on a WebSocket keeps an old process alive.
+  # A client or a task that vanishes from an idle connection keeps an old process alive.
   # These probes find it within two minutes. The kernel's defaults take over two hours.
   option tcpka
   clitcpka-idle 60s
   clitcpka-intvl 10s
   clitcpka-cnt 6
+  srvtcpka-idle 60s
+  srvtcpka-intvl 10s
+  srvtcpka-cnt 6
   timeout http-request 30s
   timeout http-keep-alive 2m
   timeout client 1h
   timeout server 1h
   timeout client-fin 30s
+  timeout server-fin 30s
   timeout tunnel 24d
   # While a site has no task, as in a stop-first update, a request is tried once a second.
   timeout connect 2s

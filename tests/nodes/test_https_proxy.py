@@ -127,18 +127,20 @@ def test_new_stacks_renewals_and_a_restart_of_skepd_close_no_connection(sites):
     eventually(lambda: node1.skep("net check"))
 
 
-def test_a_client_that_vanishes_keeps_no_old_process_alive(sites):
+def test_neither_a_vanished_client_nor_a_vanished_task_keeps_an_old_process_alive(sites):
     def workers():
         return set(node1.pids("process:haproxy"))
 
-    eventually(lambda: len(workers()), 1)
-    before, serial = workers(), sites.serial("shop.test")
-    with inside(OUTSIDE), socket.create_connection((node1.address, 443)) as link:
-        link.setsockopt(socket.IPPROTO_TCP, TCP_REPAIR, 1)
-    eventually(lambda: node1.skep("https renew shop.test") or True)
-    eventually(lambda: sites.serial("shop.test") != serial)
-    assert before < workers()
-    eventually(lambda: len(workers()), 1, within_s=150)
+    deploy("gone", web=site("gone", "gone.test:8000"))
+    sites.wait_for("gone.test")
+    link, old = sites.websocket("gone.test"), workers()
+    with inside(OUTSIDE), socket.create_connection((node1.address, 443)) as silent:
+        silent.setsockopt(socket.IPPROTO_TCP, TCP_REPAIR, 1)
+    node1.skep("stack rm gone")  # the proxy leaves the network before the task closes its connections
+    eventually(lambda: workers() - old)
+    assert workers() & old
+    eventually(lambda: workers() & old, set(), within_s=180)
+    assert not echoes(link)
 
 
 def test_the_last_of_many_quick_changes_takes_effect(sites):
