@@ -225,9 +225,11 @@ def test_a_site_on_a_full_network_stops_no_other_not_even_in_a_new_proxy(sites):
     deploy("full", {"ipam": {"config": [{"subnet": "192.168.9.0/29"}]}}, web=site("full", "full.test:8000"))
     sites.wait_for("full.test")
     node1.skep("service scale -d full_web=5")
+    link = sites.websocket("shop.test")  # so the old proxy keeps its address for its whole grace period
     with no_request_lost(sites):
-        node1.skep("service update --force", PROXY)
-    eventually(lambda: node1.skep("status", check=False), Matching("can't apply a change: no address left in network full_default"))
+        node1.skep("service update -d --force", PROXY)
+        eventually(lambda: node1.skep("status", check=False), Matching("can't apply a change: no address left in network full_default"))
+        eventually(lambda: echoes(link), False)
     node1.skep("service scale -d full_web=1")
     sites.wait_for("full.test")
     node1.skep("stack rm full")
