@@ -24,15 +24,7 @@ defaults
   # After a reload, the old process closes a connection only with a response that announces it.
   option idle-close-on-response
   option abortonclose
-  # A client or a task that vanishes from an idle connection keeps an old process alive.
-  # These probes find it within two minutes. The kernel's defaults take over two hours.
   option tcpka
-  clitcpka-idle 60s
-  clitcpka-intvl 10s
-  clitcpka-cnt 6
-  srvtcpka-idle 60s
-  srvtcpka-intvl 10s
-  srvtcpka-cnt 6
   timeout http-request 30s
   timeout http-keep-alive 2m
   timeout client 1h

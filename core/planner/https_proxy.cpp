@@ -55,6 +55,13 @@ void describe_proxy(const model::HttpsSettings& settings, model::ServiceSpec& sp
   container.read_only = true;
   container.capability_drop = {"ALL"};
   container.privileges.no_new_privileges = true;
+  // A client or a task that vanishes keeps an old HAProxy process alive. With these settings the
+  // kernel gives it up within two minutes. The defaults take 15 minutes if it has data to
+  // acknowledge, and otherwise over two hours.
+  container.sysctls["net.ipv4.tcp_retries2"] = "8";
+  container.sysctls["net.ipv4.tcp_keepalive_time"] = "60";
+  container.sysctls["net.ipv4.tcp_keepalive_intvl"] = "10";
+  container.sysctls["net.ipv4.tcp_keepalive_probes"] = "6";
   container.init.reset();  // only HAProxy itself shows whether it is ready for the reload signal
   container.stop_signal = "SIGUSR1";  // lets the open requests finish
 }

@@ -133,7 +133,10 @@ def test_neither_a_vanished_client_nor_a_vanished_task_keeps_an_old_process_aliv
 
     deploy("gone", web=site("gone", "gone.test:8000"))
     sites.wait_for("gone.test")
-    link, old = sites.websocket("gone.test"), workers()
+    link, deaf, old = sites.websocket("gone.test"), sites.websocket("shop.test"), workers()
+    run_in(OUTSIDE, "nft 'add table deaf; add chain deaf input { type filter hook input priority 0; }; "
+                    f"add rule deaf input tcp dport {deaf.getsockname()[1]} drop'")
+    deaf.sendall(b"ping")  # its echo is never acknowledged
     with inside(OUTSIDE), socket.create_connection((node1.address, 443)) as silent:
         silent.setsockopt(socket.IPPROTO_TCP, TCP_REPAIR, 1)
     node1.skep("stack rm gone")  # the proxy leaves the network before the task closes its connections
@@ -141,6 +144,7 @@ def test_neither_a_vanished_client_nor_a_vanished_task_keeps_an_old_process_aliv
     assert workers() & old
     eventually(lambda: workers() & old, set(), within_s=180)
     assert not echoes(link)
+    run_in(OUTSIDE, "nft delete table deaf")
 
 
 def test_the_last_of_many_quick_changes_takes_effect(sites):
