@@ -5,6 +5,7 @@
 
 #include <fmt/core.h>
 
+#include <algorithm>
 #include <nlohmann/json.hpp>
 
 #include "cli/output/job_runs.hpp"
@@ -18,12 +19,25 @@ namespace {
 
 constexpr int kSlotFailuresMax = 3;
 constexpr std::chrono::seconds kUnplacedMax{30};
-// Long enough for a node to withdraw its warning about the label's previous port.
+// For a task that listened on the label's previous port. Any other may still be starting.
 constexpr std::chrono::seconds kClosedPortMax{10};
 constexpr model::Nanoseconds kStackMonitorDefault = std::chrono::seconds(5);
 
 bool has_failed(const Json& task) {
   return model::is_among(text_at(task, "/Status/State"), "failed rejected");
+}
+
+model::Nanoseconds monitor_period(const Json& service) {
+  const int64_t monitor_ns = integer_at(service, "/Spec/UpdateConfig/Monitor");
+  return monitor_ns > 0 ? model::Nanoseconds(monitor_ns) : kStackMonitorDefault;
+}
+
+// How many tasks must run or have completed.
+int64_t desired_tasks(const Json& service) {
+  const Json& total = value_at(service, "/Spec/Mode/ReplicatedJob/TotalCompletions");
+  if (total.is_number()) return total.get<int64_t>();
+  return integer_at(service, "/ServiceStatus/DesiredTasks") +
+         (service.contains("JobStatus") ? integer_at(service, "/ServiceStatus/CompletedTasks") : 0);
 }
 
 struct SlotSummary {
@@ -33,11 +47,12 @@ struct SlotSummary {
   std::string error;          // the error of a failed task
   std::string doing;          // the state or error of the task that is starting
   bool fits_no_node = false;  // the starting task can't be placed
+  std::string closed_task;    // the id of a running task whose port for skep.https is closed
 };
 
 std::map<std::string, SlotSummary> slots_in(const Json& service, const Json& tasks,
                                             const std::set<std::string>& old_failures,
-                                            int64_t old_version) {
+                                            int64_t old_version, bool checks_ports) {
   const bool is_job = service.contains("JobStatus");
   std::map<std::string, SlotSummary> slots;
   for (const Json& task : tasks) {
@@ -48,7 +63,8 @@ std::map<std::string, SlotSummary> slots_in(const Json& service, const Json& tas
     const bool wanted =
         text_at(task, "/DesiredState") != "shutdown" && !(is_job && has_failed(task));
     slot.wanted |= wanted;
-    slot.runs |= wanted && state == "running" && !is_job;
+    const bool is_closed = checks_ports && wanted && error.starts_with(model::kSitePortsClosed);
+    slot.runs |= wanted && state == "running" && !is_job && !is_closed;
     slot.completed |= state == "complete";
     slot.count = task.value("Slots", int64_t{1});
     slot.failures += has_failed(task) && integer_at(task, "/Version/Index") > old_version &&
@@ -58,35 +74,41 @@ std::map<std::string, SlotSummary> slots_in(const Json& service, const Json& tas
       slot.doing = error.empty() ? state : error;
       slot.fits_no_node = flag_at(task, "/FitsNoNode");
     }
+    if (is_closed) {
+      slot.closed_task = text_at(task, "/ID");
+      slot.doing = "a task " + error +
+                   " (unless it is still starting, use the container's own port, open on 0.0.0.0)";
+    }
   }
   return slots;
 }
 
-// Names a port of the label skep.https on which a task of `service` doesn't listen; else empty.
-std::string closed_site_port(const Json& service, const Json& tasks) {
-  for (const Json& task : tasks) {
-    const std::string warning = text_at(task, "/Status/Err");
-    if (task["ServiceID"] == service["ID"] && text_at(task, "/DesiredState") == "running" &&
-        warning.starts_with(model::kSitePortsClosed))
-      return "a task " + warning + " (use the container's own port, which must be open on 0.0.0.0)";
-  }
-  return "";
+// Whether `change` gives another value to a label skep.https that the service had before.
+bool edits_https_label(const Json& change) {
+  return std::ranges::any_of(array_at(change, "/Fields"), [](const Json& field) {
+    return text_at(field, "/Path") == "Labels.skep.https" && field.contains("Before");
+  });
 }
 
 }  // namespace
 
 Rollout::Rollout(Kind kind, const Json& changes, const Json& tasks_before, model::WallTime deadline)
     : kind_(kind), deadline_(deadline) {
+  bool restarts_any = false;  // then a new sidecar may be about to open a site's port
   for (const Json& change : changes) {
     const std::string action = text_at(change, "/Action");
     drops_unchanged_ = drops_unchanged_ || action != "keep";
-    if (text_at(change, "/Kind") == "service" && action != "remove")
-      watched_[text_at(change, "/Name")] = {action != "keep",
-                                            action == "create" || flag_at(change, "/Restarts")};
+    if (text_at(change, "/Kind") != "service" || action == "remove") continue;
+    const bool restarts = action == "create" || flag_at(change, "/Restarts");
+    watched_[text_at(change, "/Name")] = {action != "keep", restarts, edits_https_label(change)};
+    restarts_any |= restarts;
   }
   for (const Json& task : tasks_before) {
     old_version_ = std::max(old_version_, integer_at(task, "/Version/Index"));
     if (has_failed(task)) old_failures_.insert(text_at(task, "/ID"));
+    if (!restarts_any && text_at(task, "/Status/State") == "running" &&
+        text_at(task, "/Status/Err").empty())
+      started_tasks_.insert(text_at(task, "/ID"));
   }
 }
 
@@ -110,8 +132,9 @@ Rollout::Verdict Rollout::judge(const Json& service, const Json& tasks, Watched&
   const bool is_job = service.contains("JobStatus");
   int64_t running = 0, completed = 0, failures = 0;
   std::string doing, error;
-  bool fits_no_node = false;
-  for (const auto& [key, slot] : slots_in(service, tasks, old_failures_, old_version_)) {
+  bool fits_no_node = false, has_wrong_port = false;
+  for (const auto& [key, slot] :
+       slots_in(service, tasks, old_failures_, old_version_, kind_ == Kind::deploy)) {
     const bool gave_up = !slot.wanted && !slot.completed && !slot.error.empty();
     if (gave_up || (slot.failures >= kSlotFailuresMax && !slot.runs && !slot.completed))
       return {ProgressEnd::failed, slot.error};
@@ -122,6 +145,7 @@ Rollout::Verdict Rollout::judge(const Json& service, const Json& tasks, Watched&
     if (slot.runs || slot.completed) continue;
     doing = slot.failures > 0 ? "restarting after: " + slot.error : slot.doing;
     fits_no_node = slot.failures == 0 && slot.fits_no_node;
+    has_wrong_port = watched.edits_https_label && started_tasks_.contains(slot.closed_task);
   }
   const std::string update = text_at(service, "/UpdateStatus/State"),
                     message = text_at(service, "/UpdateStatus/Message");
@@ -132,11 +156,7 @@ Rollout::Verdict Rollout::judge(const Json& service, const Json& tasks, Watched&
   if (text_at(service, "/UpdateStatus/Stage") == model::kAwaitsService)
     return {ProgressEnd::waiting, message};
 
-  const Json& total = value_at(service, "/Spec/Mode/ReplicatedJob/TotalCompletions");
-  const int64_t desired =
-      total.is_number() ? total.get<int64_t>()
-                        : integer_at(service, "/ServiceStatus/DesiredTasks") +
-                              (is_job ? integer_at(service, "/ServiceStatus/CompletedTasks") : 0);
+  const int64_t desired = desired_tasks(service);
   if (const int64_t confirmed = integer_at(service, "/ServiceStatus/RunningTasks");
       confirmed < running) {
     running = confirmed;  // the manager doesn't count the tasks of a node that is down
@@ -146,6 +166,7 @@ Rollout::Verdict Rollout::judge(const Json& service, const Json& tasks, Watched&
   const std::string state = counts + doing + std::to_string(failures);
   if (std::exchange(watched.last, state) != state) watched.since = now;
   if (fits_no_node && now - watched.since > kUnplacedMax) return {ProgressEnd::failed, doing};
+  if (has_wrong_port && now - watched.since > kClosedPortMax) return {ProgressEnd::failed, doing};
   if (running + completed < desired)
     return {ProgressEnd::waiting, counts + (doing.empty() ? "" : ", " + doing)};
   if (is_job) return {ProgressEnd::succeeded, counts + " completed"};
@@ -156,29 +177,13 @@ Rollout::Verdict Rollout::judge(const Json& service, const Json& tasks, Watched&
             counts + " ended with exit code 0" +
                 (again ? ", and will start again; restart: \"no\" runs it once" : "")};
   }
-  return judge_running(service, tasks, watched, {counts, running, failures}, now);
-}
-
-Rollout::Verdict Rollout::judge_running(const Json& service, const Json& tasks,
-                                        const Watched& watched, const Counts& counts,
-                                        model::WallTime now) const {
-  const std::string closed = closed_site_port(service, tasks);
-  if (kind_ == Kind::deploy && watched.changed && !closed.empty()) {
-    // A new task may still be starting, and has until the deadline.
-    const bool is_wrong = !watched.restarts && now - watched.since > kClosedPortMax;
-    return {is_wrong ? ProgressEnd::failed : ProgressEnd::waiting, closed};
-  }
-  const int64_t monitor_ns = integer_at(service, "/Spec/UpdateConfig/Monitor");
-  const bool is_young = now - watched.since <
-                        (monitor_ns > 0 ? model::Nanoseconds(monitor_ns) : kStackMonitorDefault);
   // A site's running tasks and the proxy apply a new label skep.https, and may then report a problem.
   const bool is_changed_site =
       watched.changed && !text_at(service, "/Spec/Labels/skep.https").empty();
-  const bool goes_on =
-      model::is_among(text_at(service, "/UpdateStatus/State"), "updating rollback_started") ||
-      ((watched.restarts || is_changed_site || counts.failures > 0) && counts.running > 0 &&
-       is_young);
-  return {goes_on ? ProgressEnd::waiting : ProgressEnd::succeeded, counts.text + " running"};
+  const bool is_monitored = (watched.restarts || is_changed_site || failures > 0) && running > 0 &&
+                            now - watched.since < monitor_period(service);
+  const bool goes_on = is_monitored || model::is_among(update, "updating rollback_started");
+  return {goes_on ? ProgressEnd::waiting : ProgressEnd::succeeded, counts + " running"};
 }
 
 ProgressStep Rollout::step(const Json& services, const Json& tasks, model::WallTime now) {

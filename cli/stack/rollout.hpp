@@ -3,8 +3,8 @@
 // A service is *up* when each slot has a task of its current spec that runs or has completed. A
 // changed service must stay up for its monitor period. A service has failed when its update or its
 // job has failed, or when a slot is no longer restarted or has failed three times. (Many programs
-// crash once or twice before their database is ready.) A changed service also has to listen on the
-// ports of its label skep.https, or its site would be down after a successful deploy.
+// crash once or twice before their database is ready.) In a deploy, a task counts as running only
+// once it listens on the ports of the label skep.https, or its site would be down after a success.
 //
 // An unchanged service is watched only if it was up or updating at the start, or if the deploy
 // changed nothing. So a service that was already broken doesn't roll back a good deploy, but a
@@ -41,7 +41,8 @@ class Rollout {
 
  private:
   struct Watched {
-    bool changed = false, restarts = false, shown = false, was_up = false;
+    bool changed = false, restarts = false, edits_https_label = false;
+    bool shown = false, was_up = false;
     std::string last{};       // the service's state at the last poll
     model::WallTime since{};  // when that state last changed
   };
@@ -51,18 +52,14 @@ class Rollout {
   };
   Verdict judge(const Json& service, const Json& tasks, Watched& watched,
                 model::WallTime now) const;
-  struct Counts {
-    std::string text;  // as "3/3"
-    int64_t running, failures;
-  };
-  // The rest of judge(), for a service all of whose tasks run.
-  Verdict judge_running(const Json& service, const Json& tasks, const Watched& watched,
-                        const Counts& counts, model::WallTime now) const;
 
   Kind kind_;
   model::WallTime deadline_;
   std::map<std::string, Watched> watched_;  // by name
   std::set<std::string> old_failures_;      // ids of the tasks that had failed before the deploy
+  // Ids of the tasks that ran without a warning before the deploy, and so have finished starting.
+  // Empty if the deploy creates or restarts a service.
+  std::set<std::string> started_tasks_;
   // The highest Version.Index of any task before the deploy. A failed task whose version is at most
   // this had already failed then, so the deploy isn't to blame. old_failures_ alone isn't enough,
   // because it comes from a shortened task list, in which one replica stands for all similar

@@ -35,7 +35,7 @@ def test_a_deploy_ends_with_its_urls_and_fails_on_a_wrong_port(node):
         return node.skep(f"stack deploy {flags} -c - shop", input=json.dumps({"services": {"web": web}}), **options).splitlines()[-1]
 
     sites = Sites()
-    deploy("shop.test:81", "--no-rollback --timeout 15s", fails="shop_web wasn't up in time: a task doesn't listen .*: 81 ", status=1)
+    deploy("shop.test:81", "--no-rollback --timeout 15s", fails="shop_web wasn't up in time: 0/1, a task doesn't listen .*: 81 ", status=1)
     assert deploy("shop.test:80/who") == "https://shop.test/who has a valid certificate."
     deploy("shop.test:81/who", fails="shop_web has failed: a task doesn't listen .*: 81 .*was rolled back", status=1)
     sites.wait_for("shop.test", "/who")

@@ -29,6 +29,7 @@ struct WatchedStack {
       service["ServiceStatus"]["RunningTasks"] = nodes_answer ? slots : 0;
       for (const std::string& state : model::split(name == "app" ? app : db, ' ')) {
         Json& task = tasks.emplace_back();
+        task["ID"] = name + ".1";
         task["ServiceID"] = name;
         task["Slots"] = slots;
         task["FitsNoNode"] = state == "pending";
@@ -37,7 +38,8 @@ struct WatchedStack {
         task["Status"]["State"] = state;
         task["Status"]["Err"] = state == "failed"    ? "exit 1"
                                 : state == "pending" ? "no suitable node"
-                                                     : warning;
+                                : name == "app"      ? warning
+                                                     : "";
       }
     }
     const ProgressStep step = rollout.step(services, tasks, at(second));
@@ -46,7 +48,7 @@ struct WatchedStack {
                                               : step.failure;
   }
 
-  std::string warning;  // of the running tasks
+  std::string warning;  // of app's running tasks
   bool nodes_answer = true;
   int replicas = 1, slots = 1, version = 8;
   Rollout rollout{Rollout::Kind::deploy,
@@ -87,32 +89,74 @@ TEST_CASE_METHOD(WatchedStack, "an unchanged service fails a deploy only if it w
   CHECK(poll(5, "running", "failed") == (was_up ? "db has failed: exit 1" : "up"));
 }
 
-TEST_CASE_METHOD(WatchedStack, "a changed site is up only when it listens on its label's port") {
-  warning = std::string(model::kSitePortsClosed) + " 81";
-  SECTION("new tasks have until the deadline") {
-    CHECK(poll(0, "running") == "waiting");
-    CHECK(poll(599, "running") == "waiting");
-    CHECK(poll(600, "running").starts_with("app wasn't up in time: a task " + warning));
-    warning.clear();
-    CHECK(poll(600, "running") == "up");
+// A deploy that edits the label skep.https of `app`, whose running task then has a closed port.
+struct ClosedSite : WatchedStack {
+  ClosedSite() { warning = std::string(model::kSitePortsClosed) + " 81"; }
+  void begin(Rollout::Kind kind = Rollout::Kind::deploy) {
+    rollout = {kind, changes, before, at(600)};
   }
-  SECTION("tasks that were running have ten seconds, but not in a rollback") {
-    const auto kind = GENERATE(Rollout::Kind::deploy, Rollout::Kind::rollback);
-    rollout = {
-        kind, Json::parse(R"([{"Kind":"service","Name":"app","Action":"update"}])"), {}, at(600)};
-    poll(0, "running");
-    CHECK(poll(10, "running") == (kind == Rollout::Kind::deploy ? "waiting" : "up"));
-    CHECK(poll(11, "running")
-              .starts_with(kind == Rollout::Kind::deploy ? "app has failed: a task " + warning
-                                                         : "up"));
+
+  Json changes = Json::parse(R"([
+      {"Kind":"service","Name":"app","Action":"update",
+       "Fields":[{"Path":"Labels.skep.https","Before":"a.test:80","After":"a.test:81"}]},
+      {"Kind":"service","Name":"db","Action":"keep"}])");
+  Json before = Json::parse(R"([{"ID":"app.1","Status":{"State":"running"}}])");
+};
+
+TEST_CASE_METHOD(ClosedSite, "a task that listened on the label's previous port has ten seconds") {
+  begin();
+  poll(0, "running");
+  CHECK(poll(10, "running") == "waiting");
+  CHECK(poll(11, "running").starts_with("app has failed: a task " + warning));
+}
+
+TEST_CASE_METHOD(ClosedSite, "a task that may still be starting has until the deadline to listen") {
+  SECTION("a new replica") {
+    before[0]["ID"] = "app.2";
   }
-  SECTION("an unchanged site doesn't fail the deploy") {
-    rollout = {Rollout::Kind::deploy,
-               Json::parse(R"([{"Kind":"service","Name":"app","Action":"keep"}])"),
-               {},
-               at(600)};
-    CHECK(poll(0, "running") == "up");
+  SECTION("one that was starting") {
+    before[0]["Status"]["State"] = "starting";
   }
+  SECTION("one that didn't listen yet") {
+    before[0]["Status"]["Err"] = warning;
+  }
+  SECTION("one that had no label") {
+    changes[0]["Fields"][0].erase("Before");
+  }
+  SECTION("one whose label stays") {
+    changes[0]["Fields"][0]["Path"] = "Labels.team";
+  }
+  SECTION("one that may have a new sidecar") {
+    changes[1]["Action"] = "create";
+  }
+  SECTION("in a deploy that changes nothing") {
+    changes[0] = {{"Kind", "service"}, {"Name", "app"}, {"Action", "keep"}};
+  }
+  begin();
+  CHECK(poll(0, "running") == "waiting");
+  CHECK(poll(599, "running") == "waiting");
+  CHECK(poll(600, "running").starts_with("app wasn't up in time: 0/1, a task " + warning));
+}
+
+TEST_CASE_METHOD(ClosedSite, "a site's monitor period begins when it listens") {
+  poll(0, "running");
+  warning.clear();
+  CHECK(poll(30, "running") == "waiting");
+  CHECK(poll(35, "running") == "up");
+}
+
+TEST_CASE_METHOD(ClosedSite,
+                 "a closed port fails neither a rollback nor another service's deploy") {
+  SECTION("a rollback") {
+    begin(Rollout::Kind::rollback);
+  }
+  SECTION("another service's deploy") {
+    changes[0] = {{"Kind", "service"}, {"Name", "app"}, {"Action", "keep"}};
+    changes[1]["Action"] = "update";
+    begin();
+  }
+  poll(0, "running");
+  CHECK(poll(5, "running") == "up");
 }
 
 TEST_CASE_METHOD(WatchedStack, "a task on a node that is down isn't up") {
