@@ -1,5 +1,5 @@
-// Advances one service's rolling update. Each *pass* reads the slots that have changed, swaps old
-// tasks for prepared new ones, counts failures, starts on more slots, and detects completion.
+// Advances one service's rolling update. Each *pass* reads the slots that have changed, counts
+// failures, swaps old tasks for prepared new ones, starts on more slots, and detects completion.
 //
 // Nothing is decided until all slots are read, even if that takes several batches. So limits such
 // as the parallelism always hold.
@@ -47,10 +47,24 @@ class Updater::Pass {
  private:
   const SlotSet& with(Mark mark) const { return slots_.marked[static_cast<size_t>(mark)]; }
   bool has(Mark mark) const { return !with(mark).empty(); }
+  // How many slots serve nothing and will be the next to get a new task, such as one that an earlier
+  // update has just stopped. A rollout that is paused or limited to canaries may never get to them.
+  size_t slots_idle() const {
+    return pass_.is_active() && !model::has_canary(*pass_.service) ? with(Mark::idle).size() : 0;
+  }
   size_t slots_down() const {
-    return with(Mark::down).size() +
+    return with(Mark::down).size() + slots_idle() +
            (has(Mark::stopping) ? with(Mark::down_if_stopping).size() : 0);
   }
+  // How many slots have the mark, and aren't among `excepted`.
+  size_t count_except(Mark mark, const SlotSet& excepted) const {
+    size_t count = with(mark).size();
+    for (auto slot = excepted.begin(); slot != excepted.end() && count > 0; ++slot)
+      count -= with(mark).count(*slot);
+    return count;
+  }
+  // How many busy slots aren't just queued until other slots serve again.
+  size_t slots_in_progress() const { return count_except(Mark::busy, slots_.queued); }
 
   // Whether all replicas exist yet. Scaling up a large service takes several batches.
   bool has_all_slots() const {
@@ -68,8 +82,9 @@ class Updater::Pass {
 
   bool read(model::Slot slot);
   const SlotSet& due_slots();
+  size_t begins_allowed() const;
   bool counts_as_failure(const Failure& failure);
-  bool failed_too_often();
+  bool failed_too_often(const SlotSet& waiting = {});
   void apply_failure_action();
   bool has_watched_for(model::Nanoseconds period);
   void finish();
@@ -188,15 +203,22 @@ bool Updater::Pass::adopt_slots() {
   return true;
 }
 
+// How many more slots the update's parallelism allows to begin now.
+size_t Updater::Pass::begins_allowed() const {
+  const size_t limit = pass_.config.parallelism;
+  if (limit == 0) return SIZE_MAX;
+  if (const size_t busy = with(Mark::busy).size(); busy < limit) return limit - busy;
+  if (slots_idle() == 0) return 0;
+  // A queued slot waits until the idle ones serve, so it must not keep them from beginning.
+  return std::min(slots_idle(), limit - std::min(limit, slots_in_progress()));
+}
+
 // Begins to update further slots, up to the update's parallelism, by creating their new tasks.
 // Slots without a serving task go first, because updating them costs no availability.
 bool Updater::Pass::begin_slots() {
   const SlotSet& due = due_slots();
-  const size_t busy = with(Mark::busy).size();
-  const size_t at_once =
-      pass_.config.parallelism == 0 ? due.size() + busy : pass_.config.parallelism;
-  if (busy >= at_once) return true;
-  const size_t free = std::min(at_once - busy, due.size());
+  const size_t free = std::min(begins_allowed(), due.size());
+  if (free == 0) return true;
   const size_t count = std::min(free, budget_.writes_left() / 2 + 1);
   budget_.charge(kReadsForRound);
   std::vector<model::Slot> chosen;
@@ -229,8 +251,8 @@ bool Updater::Pass::counts_as_failure(const Failure& failure) {
 
 // Counts the newly failed tasks, and returns whether the update has exceeded its maximum failure
 // ratio. A task that takes longer to start than the label skep.progress-deadline allows also counts
-// as failed, but only until it runs.
-bool Updater::Pass::failed_too_often() {
+// as failed, but only until it runs, and not if its slot is among `waiting`.
+bool Updater::Pass::failed_too_often(const SlotSet& waiting) {
   const std::vector<Failure> failures = std::exchange(updater_.failures_, {});
   // A rebalance (a rollout that moves tasks between nodes) stops at its first failed task, even if
   // the service's failure action is to continue.
@@ -242,9 +264,12 @@ bool Updater::Pass::failed_too_often() {
     last_failed_ = failure.task;
   }
   const SlotSet& overdue = with(Mark::overdue);
-  if (!overdue.empty()) last_failed_ = slots_.facts.at(*overdue.rbegin()).overdue_task;
+  const auto last = std::find_if(overdue.rbegin(), overdue.rend(),
+                                 [&](model::Slot slot) { return !waiting.contains(slot); });
+  if (last != overdue.rend()) last_failed_ = slots_.facts.at(*last).overdue_task;
   if (!last_failed_) return false;
-  const double failed = static_cast<double>(pass_.rollout->failures + overdue.size());
+  const double failed =
+      static_cast<double>(pass_.rollout->failures + count_except(Mark::overdue, waiting));
   const double slots = static_cast<double>(std::max<uint64_t>(pass_.rollout->slots, 1));
   return moves || failed / slots > pass_.config.max_failure_ratio;
 }
@@ -326,7 +351,9 @@ void Updater::Pass::resume() {
 // Advances an active rollout: handles failures, starts on more slots, or finishes.
 Updater::Outcome Updater::Pass::roll() {
   if (pass_.is_adopting() && !adopt_slots()) return Outcome::unfinished;
-  if (failed_too_often()) {
+  // A task that is ready and waits for its turn isn't late, as long as the update makes progress.
+  const bool excuses_queued = has(Mark::overdue) && slots_idle() + slots_in_progress() > 0;
+  if (excuses_queued ? failed_too_often(slots_.queued) : failed_too_often()) {
     apply_failure_action();
   } else if (!due_slots().empty()) {
     if (!begin_slots()) return Outcome::unfinished;
@@ -358,8 +385,15 @@ Updater::Outcome Updater::Pass::run() {
     resume();
     return Outcome::watching;  // the changed row causes the next pass
   }
+  const bool rolls = pass_.is_active() && !pass_.service->wait;
+  // A slot whose new task has failed no longer counts as down. So the failure action comes first,
+  // or a swap would stop one more serving task. Whether a swapping slot is late is known only later.
+  if (rolls && !pass_.is_adopting() && failed_too_often(with(Mark::swapping))) {
+    apply_failure_action();
+    return Outcome::watching;
+  }
   if (!swap_slots()) return Outcome::unfinished;
-  if (pass_.is_active() && !pass_.service->wait) return roll();
+  if (rolls) return roll();
   const std::optional<Rollout>& rollout = pass_.rollout;
   if (rollout && !rollout->is_active() && !rollout->reached) watch();
   updater_.failures_.clear();
