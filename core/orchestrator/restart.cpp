@@ -300,7 +300,7 @@ std::optional<Wait> release_if_due(store::Draft& draft, const Task& task, model:
   }
   Task released = task;
   released.desired = TaskState::running;
-  released.start_at = {};
+  released.start_at = now;
   released.start_after = {};
   draft.put(released);
   return std::nullopt;

@@ -263,6 +263,7 @@ bool SlotUpdate::may_try_again() {
 model::WallTime SlotUpdate::free_since(const Task& task) const {
   const model::WallTime made = task.meta.created_at ? task.meta.created_at : pass_.now;
   model::WallTime since = std::max(made, pass_.rollout->started_at);
+  if (task.desired == TaskState::running) since = std::max(since, task.start_at);
   for (const TaskRow& seen : all_) {
     const TaskRow other = draft_.task(seen->id);
     if (!other || other->wanted() || other->id == task.id) continue;
