@@ -218,8 +218,8 @@ bool is_left_behind(const Decision& decision, const SlotTasks& tasks) {
          });
 }
 
-model::Nanoseconds grace_of(const Decision& decision, const model::Task& task) {
-  const model::Labels& labels = decision.after.spec_of(decision.service)->labels;
+model::Nanoseconds grace_of(const Decision& decision, const model::Task& task,
+                            const model::Labels& labels) {
   const auto label = labels.find(std::string(model::kNodeLossGraceLabel));
   if (label != labels.end()) return model::parse_duration(label->second).value();
   const bool has_data = !decision.after.spec_of(task)->task.container.mounts.empty();
@@ -240,10 +240,18 @@ Status check_lost_node(const Decision& decision, const TaskRow& task, const Slot
   if (!is_down(node) || is_drained(node)) return {};
   // A decision's time is read just before its requests run.
   const model::WallTime since = node->status.down_since;
-  const bool in_grace = std::max(decision.time, since) < since + grace_of(decision, *task);
+  const auto is_in_grace = [&](const model::ServiceSpec& spec) {
+    return std::max(decision.time, since) < since + grace_of(decision, *task, spec.labels);
+  };
+  const bool in_grace = is_in_grace(*decision.after.spec_of(decision.service));
   if (is_live(task) && !in_grace) {
     return broken(short_name(*task) + " is wanted on a node that is down, beyond its grace");
   }
+  // A rollback may bring back a longer grace later in the decision that evicted this task.
+  const store::Row<model::Service> earlier = decision.before.service(decision.service.id);
+  if (earlier && !model::is_rollback(*earlier) && model::is_rollback(decision.service) &&
+      !is_in_grace(*decision.before.spec_of(*earlier)))
+    return {};
   // Scaling down removes a task instead, and a start-first update stops it once its successor ran.
   const bool given_up = serves(decision.before.task(task->id)) && !task->ended() &&
                         task->desired == TaskState::shutdown;
