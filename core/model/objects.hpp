@@ -634,7 +634,7 @@ struct Task {
   TaskState desired = TaskState::running;
   TaskStatus status;
   // The end of the restart delay: the time at which `desired` changes from READY to RUNNING. Zero
-  // if the task has no delay to wait for.
+  // if the task has no delay to wait for. Once `desired` is RUNNING, the time of that change.
   WallTime start_at;
   // The id of the predecessor for which this task waits in READY; unset if there is none. This task
   // starts when the predecessor has terminated, or has failed to stop within its stop grace period
