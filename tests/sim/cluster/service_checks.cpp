@@ -247,9 +247,11 @@ Status check_lost_node(const Decision& decision, const TaskRow& task, const Slot
   if (is_live(task) && !in_grace) {
     return broken(short_name(*task) + " is wanted on a node that is down, beyond its grace");
   }
-  // A rollback may bring back a longer grace later in the decision that evicted this task.
+  // An automatic rollback may bring back a longer grace later in the decision that evicted this task.
+  // A user's rollback comes before the evictions, so its grace holds.
   const store::Row<model::Service> earlier = decision.before.service(decision.service.id);
   if (earlier && !model::is_rollback(*earlier) && model::is_rollback(decision.service) &&
+      model::rollout_message(decision.service).starts_with("update rolled back due to failure") &&
       !is_in_grace(*decision.before.spec_of(*earlier)))
     return {};
   // Scaling down removes a task instead, and a start-first update stops it once its successor ran.
