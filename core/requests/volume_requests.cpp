@@ -245,7 +245,7 @@ Status edit_volume(const store::View& view, ClusterVolume& volume,
 // Whether removing the volume only erases skep's record of it, and deletes nothing in the storage
 // system. That is always so for a volume that is still being created, because its name may refer to
 // data that existed before.
-bool is_only_forgotten(const store::View& view, const ClusterVolume& volume, bool force) {
+bool is_only_forgotten(const ClusterVolume& volume, bool force) {
   if (volume.state == StorageState::creating) return true;
   // Keep the volume's record while a node may still write to the volume. Without the record, a new
   // volume could take the same name in the meantime.
@@ -254,13 +254,7 @@ bool is_only_forgotten(const store::View& view, const ClusterVolume& volume, boo
         return one.has_access() && one.state != AttachmentState::detaching &&
                one.state != AttachmentState::breaking;
       });
-  // Don't wait for a node that is up and can't lift its fence: the storage may be gone for good.
-  const bool may_lift_fence =
-      std::ranges::any_of(volume.attachments, [&](const VolumeAttachment& one) {
-        return model::is_lifting_node_fence(one) &&
-               (one.failure.error.empty() || store::is_silent(view, one.node));
-      });
-  return force && volume.state == StorageState::removing && !may_be_mounted && !may_lift_fence;
+  return force && volume.state == StorageState::removing && !may_be_mounted;
 }
 
 // The call for `step` has ended after the volume had moved on, so it may have taken effect at the
@@ -298,7 +292,7 @@ Result<model::VolumeId> change_volume(store::Draft& draft, const model::VolumeCh
   const store::Row<ClusterVolume> row = draft.get(change.volume);
   if (!row) return fail(ErrorKind::not_found, "volume " + change.volume.str() + " not found");
   ClusterVolume volume = *row;
-  if (change.kind == Kind::remove && is_only_forgotten(draft, volume, change.force)) {
+  if (change.kind == Kind::remove && is_only_forgotten(volume, change.force)) {
     draft.erase(row->id);
   } else if (const Status edited = edit_volume(draft, volume, change, now); !edited) {
     return fail(edited.error().within("volume " + row->spec.name));

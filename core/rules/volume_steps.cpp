@@ -130,8 +130,7 @@ std::vector<DueStep> due_steps(const ClusterVolume& volume) {
     const int64_t bytes = required != 0 ? required : volume.spec.limit_bytes;
     add({volume.id, VolumeAction::create, {}, 0, bytes}, volume.failure);
   } else if (volume.state == StorageState::removing) {
-    if (std::ranges::none_of(volume.attachments, &VolumeAttachment::has_access) &&
-        std::ranges::none_of(volume.attachments, is_lifting_node_fence))
+    if (std::ranges::none_of(volume.attachments, &VolumeAttachment::has_access))
       add({volume.id, VolumeAction::remove}, volume.failure);
   } else if (volume.capacity_bytes < required) {
     add({volume.id, VolumeAction::expand, {}, 0, required}, volume.failure);
@@ -234,11 +233,6 @@ Status check_grant(const ClusterVolume& volume, NodeId node, TaskId user) {
   if (why.empty() && own->is_revoked()) why = own->hostname + " is fenced";
   return fail(ErrorKind::busy,
               why.empty() ? "" : "waiting for volume " + volume.spec.name + ": " + why);
-}
-
-bool is_lifting_node_fence(const VolumeAttachment& attachment) {
-  return attachment.state == AttachmentState::unfencing &&
-         attachment.driver.fence == VolumeFence::node;
 }
 
 bool uses_conflict(VolumeSharing sharing, VolumeUse one, VolumeUse other) {

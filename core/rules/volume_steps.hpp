@@ -44,11 +44,6 @@ void add_user(ClusterVolume& volume, const Node& node, VolumeUser user);
 // why, or is empty if the volume is simply still being attached.
 Status check_grant(const ClusterVolume& volume, NodeId node, TaskId user);
 
-// Whether the attachment's node has been told to lift a fence that covers all its volumes, and hasn't
-// reported yet. The volume's row must stay until then, because it keeps that node from getting other
-// volumes. Otherwise a node that is paused in that call could get one, be fenced, and lift the new fence.
-bool is_lifting_node_fence(const VolumeAttachment& attachment);
-
 // Whether the sharing mode forbids these two uses at the same time.
 bool uses_conflict(VolumeSharing sharing, VolumeUse one, VolumeUse other);
 

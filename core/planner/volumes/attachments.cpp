@@ -65,10 +65,8 @@ class VolumePass {
       follow_fence(one);
       admit_users(one);
       release_if_unused(one);
-      if (volume_.state != model::StorageState::removing) continue;
-      if (one.has_access()) one.wait_reason = take_from(one);
-      if (model::is_lifting_node_fence(one))
-        one.wait_reason = one.hostname + " is lifting its fence; if it is gone, remove that node";
+      if (volume_.state == model::StorageState::removing && one.has_access())
+        one.wait_reason = take_from(one);
     }
     std::erase_if(volume_.attachments, [&](const VolumeAttachment& one) {
       if (!view_.node(one.node)) return !one.has_access();

@@ -71,6 +71,31 @@ asio::awaitable<void> VolumeQueues::send(model::VolumeReport report) {
   if (!sent) base::log_debug("agent", "a volume's report is repeated: " + sent.error().message);
 }
 
+// The leader forgets a pending `unfence` when its volume is removed. It may then give this node
+// another volume and fence it again, and the slow call would lift that new fence. This is harmless
+// as long as the node doesn't stage that volume. So `stage` begins only after the call has ended,
+// and after the leader has then confirmed that the volume is still this node's.
+asio::awaitable<model::VolumeReport> VolumeQueues::perform(VolumeRow volume,
+                                                           model::VolumeStep step) {
+  const model::VolumeAttachment* own = attachment_of(*volume, step.node);
+  const model::VolumeFence scope = own ? own->driver.fence : model::VolumeFence::none;
+  const std::string fence = scope == model::VolumeFence::node ? "" : volume->spec.name;
+  if (step.action == model::VolumeAction::stage && scope != model::VolumeFence::none) {
+    const model::VolumeReport question{step, model::StepOutcome::about_to_call};
+    Status allowed = fail(ErrorKind::busy, "the node is still lifting an earlier fence");
+    if (!lifting_.contains(fence)) allowed = co_await hooks_.report(question);
+    if (!allowed) {
+      const model::VolumeReport failed{step, model::StepOutcome::failed, allowed.error().message};
+      co_return failed;
+    }
+  }
+  if (step.action != model::VolumeAction::unfence) co_return co_await hooks_.perform(volume, step);
+  const auto call = lifting_.insert(fence);
+  const model::VolumeReport result = co_await hooks_.perform(volume, step);
+  lifting_.erase(call);
+  co_return result;
+}
+
 asio::awaitable<void> VolumeQueues::run(model::VolumeId id) {
   std::optional<model::DueStep> chosen;
   std::optional<model::VolumeReport> result;  // of `chosen`
@@ -92,7 +117,7 @@ asio::awaitable<void> VolumeQueues::run(model::VolumeId id) {
     } else if (chosen->step.action == model::VolumeAction::confirm_unmount) {
       result = model::VolumeReport{chosen->step};
     } else {
-      result = co_await hooks_.perform(volumes_.at(id), chosen->step);
+      result = co_await perform(volumes_.at(id), chosen->step);
     }
   }
   running_.erase(id);

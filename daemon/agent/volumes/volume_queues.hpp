@@ -4,9 +4,10 @@
 // Each volume has its own queue: one step at a time, with a backoff of up to 30 s after failures.
 // So storage that hangs delays no other volume, and gets no flood of calls.
 //
-// Two rules keep a node from acting on stale assignments. Without a session it starts no step and
-// allows no mount. And a step that has succeeded may be reported again, but is never repeated:
-// lifting a fence twice could lift a newer fence.
+// Three rules keep a node from acting on stale assignments. Without a session it starts no step and
+// allows no mount. A step that has succeeded may be reported again, but is never repeated: lifting
+// a fence twice could lift a newer fence. And a volume isn't staged behind a fence that a slow call
+// may still lift, or may just have lifted.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -62,6 +63,7 @@ class VolumeQueues {
  private:
   boost::asio::awaitable<void> send(model::VolumeReport report);
   boost::asio::awaitable<void> run(model::VolumeId id);
+  boost::asio::awaitable<model::VolumeReport> perform(VolumeRow volume, model::VolumeStep step);
   std::vector<model::DueStep> own_steps(model::VolumeId id) const;
 
   async::CoroutineGroup& group_;
@@ -71,6 +73,8 @@ class VolumeQueues {
   AssignedVolumes volumes_;
   bool current_ = false;
   std::set<model::VolumeId> running_;
+  // The fence of each `unfence` call in progress: a volume's name, or "" for the whole node's.
+  std::multiset<std::string> lifting_;
 };
 
 }  // namespace skep::agent

@@ -163,6 +163,35 @@ TEST_CASE_METHOD(GrantedTask, "a fence is lifted once, however often that is rep
   CHECK(world.nfs.steps == std::vector{VolumeAction::unfence});
 }
 
+// Regression: the slow call lifted the next volume's fence, which allowed two writers.
+TEST_CASE_METHOD(GrantedTask, "nothing is staged behind a fence that a removed volume may lift") {
+  own().driver.fence = GENERATE(model::VolumeFence::node, model::VolumeFence::volume);
+  own().state = AttachmentState::unfencing;
+  world.nfs.hangs_before = {"step data"};
+  send();
+  REQUIRE(world.until([&] { return !world.nfs.steps.empty(); }));
+  rows[0].id = {{3, 3}};
+  if (own().driver.fence == model::VolumeFence::node) rows[0].spec.name = "next";
+  own().state = AttachmentState::staging;
+  send();
+  REQUIRE(has_reported(1));
+  CHECK(world.volume_reports[0].text == "the node is still lifting an earlier fence");
+
+  const bool is_fenced_again = GENERATE(false, true);
+  world.volume_report_answer = [is_fenced_again]() -> Status {
+    if (is_fenced_again) return fail(ErrorKind::conflict, "no longer due");
+    return {};
+  };
+  world.nfs.hangs_before.clear();
+  world.nfs.go_on();
+  own().failure = {world.volume_reports[0].text, 1};
+  world.volume_reports.clear();
+  send();
+  REQUIRE(has_reported(2));
+  CHECK(world.volume_reports[0].outcome == model::StepOutcome::about_to_call);
+  CHECK(world.nfs.steps.back() == (is_fenced_again ? VolumeAction::unfence : VolumeAction::stage));
+}
+
 TEST_CASE_METHOD(GrantedTask, "a volume that hangs delays no other") {
   rows.push_back({.id = {{1, 1}}, .spec = {"stuck", "nfs"}, .controller = self});
   world.nfs.hangs_before = {"step stuck"};
