@@ -12,11 +12,13 @@
 #include <utility>
 
 #include "core/allocator/ports.hpp"
+#include "core/base/text.hpp"
 #include "core/https/haproxy.hpp"
 #include "core/https/routes.hpp"
 #include "core/planner/module.hpp"
 #include "core/requests/requests.hpp"
 #include "core/rules/constraint.hpp"
+#include "core/rules/https_label.hpp"
 #include "core/rules/image_reference.hpp"
 #include "core/rules/networks.hpp"
 
@@ -105,8 +107,8 @@ bool takes_requests(const store::Row<model::Task>& task) {
 // Finds the sites whose tasks listen on different ports, because an update has changed the label
 // too. A virtual IP would lead to all of them on one port, so the proxy needs their own addresses.
 struct PortChanges {
-  // The running tasks of `route`, each with the port of its own spec. Empty if all have the route's
-  // port, or if there are too many.
+  // The running tasks of `route`, each with the port of its own spec, unless that is closed. Empty
+  // if all have the route's port, or if there are too many.
   std::vector<https::Server> tasks_of(const store::View& view, const https::Route& route,
                                       model::NetworkId network) {
     const model::Service& site = *route.service;
@@ -122,15 +124,21 @@ struct PortChanges {
       return {};
     sites.insert(site.id);
     std::vector<https::Server> tasks;
+    bool any_differs = false;
     for (std::optional<model::Slot> slot; (slot = view.next_slot(site.id, slot));) {
       if (--slots_left < 0) return {};
       for (const store::Row<model::Task>& task : view.tasks_of_slot(site.id, *slot)) {
         const model::NetworkAddress* own = model::address_on(task->addresses, network);
-        if (own != nullptr && takes_requests(task))
-          tasks.push_back({own->address.address, port_in(view.spec_of(*task))});
+        if (own == nullptr || !takes_requests(task)) continue;
+        const uint16_t port = port_in(view.spec_of(*task));
+        const std::string& error = task->status.error;
+        any_differs |= differs(port);
+        if (!error.starts_with(model::kSitePortsClosed) ||
+            !model::is_among(std::to_string(port), error))
+          tasks.push_back({own->address.address, port});
       }
     }
-    if (std::ranges::none_of(tasks, differs, &https::Server::port)) return {};
+    if (!any_differs) return {};
     return tasks;
   }
 

@@ -13,6 +13,7 @@
 #include "core/planner/module.hpp"
 #include "core/requests/stack_requests.hpp"
 #include "core/rules/constraint.hpp"
+#include "core/rules/https_label.hpp"
 #include "core/rules/modes.hpp"
 #include "core/update/rolling.hpp"
 
@@ -82,7 +83,9 @@ class Updates final : public Module {
         after->wanted() && !after->status.interrupted && after->status.state != TaskState::orphaned;
     if (!ended_by_itself) return;
     update::Failure failure{after->id, std::nullopt};
-    if (before->status.state == TaskState::running) {
+    // A site's task that ends before it has opened its port has never really run.
+    if (before->status.state == TaskState::running &&
+        !before->status.error.starts_with(model::kSitePortsClosed)) {
       failure.ran_for = after->status.applied_at - before->status.applied_at;
     }
     updater.task_failed(failure);

@@ -9,6 +9,7 @@
 #include "core/orchestrator/reconcile.hpp"
 #include "core/orchestrator/restart.hpp"
 #include "core/orchestrator/versions.hpp"
+#include "core/rules/https_label.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/scheduler/scheduler.hpp"
 #include "core/scheduler/volume_nodes.hpp"
@@ -22,6 +23,26 @@ using model::UpdateOrder;
 
 bool serves(const Task& task) {
   return task.desired == TaskState::running && task.status.state == TaskState::running;
+}
+
+// Whether the task runs, but doesn't listen on a port of the label skep.https.
+bool has_closed_port(const Task& task) {
+  return task.status.state == TaskState::running &&
+         task.status.error.starts_with(model::kSitePortsClosed);
+}
+
+// The state by which the rollout judges a new task. To an update, a task with a closed port is still
+// starting, so that a wrong port doesn't replace all tasks that work. A rollback or a rebalance
+// only brings back what ran before, and doesn't wait for the port (decision 0147).
+TaskState progress_of(const Task& next, const PassContext& pass) {
+  const bool is_unproven =
+      pass.rollout && pass.rollout->kind == model::Rollout::Kind::update && !pass.rollout->reached;
+  return is_unproven && has_closed_port(next) ? TaskState::starting : next.status.state;
+}
+
+// Whether a new task can take over from an old one.
+bool is_up(const Task& next, const PassContext& pass) {
+  return serves(next) && progress_of(next, pass) == TaskState::running;
 }
 
 // Whether `next` waits for `old` to stop, because it was created under stop-first. Any other task
@@ -149,16 +170,16 @@ Swap SlotUpdate::judge_swap(const Task& old, const Task& next, bool may_go_down)
     // While the update is paused, stop a task that serves traffic only after its replacement has
     // run for the update's monitoring period.
     const bool is_proven =
-        serves(next) && next.status.applied_at + pass_.config.monitor <= pass_.now;
+        is_up(next, pass_) && next.status.applied_at + pass_.config.monitor <= pass_.now;
     return is_proven ? Swap::stop : Swap::keep;
   }
-  if (next.status.state >= TaskState::running) return Swap::stop;
+  if (progress_of(next, pass_) >= TaskState::running) return Swap::stop;
   if (next.status.state >= TaskState::ready) {
     if (!starts_after(next, old)) return Swap::keep;
     // The new task must wait for the old one to stop. If the old task's node is down, it wouldn't
     // get the order to stop, and both tasks could end up running. So don't swap yet.
     if (draft_.node(old.node)->is_down()) return Swap::keep;
-    return may_go_down ? Swap::stop : Swap::queued;
+    return may_go_down || has_closed_port(old) ? Swap::stop : Swap::queued;
   }
   return lacks_a_node(draft_, next) ? Swap::no_room : Swap::keep;
 }
@@ -197,8 +218,8 @@ void SlotUpdate::keep_one() {
   if (model::keeps_old_version(*pass_.service) && !next_ && std::ranges::any_of(old_, leaves))
     return;
   const auto kept = std::ranges::max_element(old_, [](const TaskRow& a, const TaskRow& b) {
-    return std::tuple(serves(*a), a->spec_version, a->id) <
-           std::tuple(serves(*b), b->spec_version, b->id);
+    return std::tuple(serves(*a), !has_closed_port(*a), a->spec_version, a->id) <
+           std::tuple(serves(*b), !has_closed_port(*b), b->spec_version, b->id);
   });
   std::iter_swap(old_.begin(), kept);
   for (size_t i = 1; i < old_.size(); ++i) dismiss(*old_[i]);
@@ -237,7 +258,7 @@ Swap SlotUpdate::swap(bool may_go_down) {
 bool SlotUpdate::is_unfinished() const {
   if (!next_) return false;
   const bool older = next_->spec_version != pass_.service->spec_version;
-  return !old_.empty() || (older && !serves(*next_));
+  return !old_.empty() || (older && !is_up(*next_, pass_));
 }
 
 bool SlotUpdate::is_due() {
@@ -292,12 +313,14 @@ bool SlotUpdate::is_overdue(const Task& task) {
   return since && has_passed(since + pass_.deadline);
 }
 
+// A task with a closed port doesn't count, so its slot is updated before those that work.
 bool SlotUpdate::old_serves() const {
-  return std::ranges::any_of(old_, [](const TaskRow& task) { return serves(*task); });
+  return std::ranges::any_of(
+      old_, [](const TaskRow& task) { return serves(*task) && !has_closed_port(*task); });
 }
 
 void SlotUpdate::mark_down() {
-  if (!next_ || serves(*next_)) return;
+  if (!next_ || is_up(*next_, pass_)) return;
   const bool adopted = pass_.is_adopting() && is_unfinished();  // adoption ends a restart delay
   if ((!has_passed(next_->start_at) && !adopted) || old_serves()) return;
   const auto is_old = [this](const TaskRow& task) { return pass_.match.outdated(*task); };
@@ -318,7 +341,7 @@ void SlotUpdate::mark_progress(const Task& task) {
   // Ignore a task from before this update if it has been told to stop.
   const model::WallTime made = task.meta.created_at ? task.meta.created_at : pass_.now;
   if (!task.wanted() && made < pass_.rollout->started_at) return;
-  if (task.status.state >= TaskState::running) {
+  if (progress_of(task, pass_) >= TaskState::running) {
     facts_.settled_at = std::max(facts_.settled_at, task.status.applied_at);
     facts_.set(Mark::busy, !has_passed(task.status.applied_at + pass_.config.delay));
   } else if (!task.wanted() || waits_for_a_node(task)) {
@@ -338,7 +361,7 @@ SlotFacts SlotUpdate::facts() {
     facts_.set(Mark::idle, !old_serves());
   }
   facts_.set(Mark::canary_serves,
-             next_ && serves(*next_) && orchestrator::is_canary(*pass_.service, *next_));
+             next_ && is_up(*next_, pass_) && orchestrator::is_canary(*pass_.service, *next_));
   facts_.set(Mark::has_old, !old_.empty());
   facts_.set(Mark::swapping, next_ && !old_.empty());
   facts_.set(Mark::unfinished, is_unfinished());
@@ -346,7 +369,7 @@ SlotFacts SlotUpdate::facts() {
   for (const TaskRow& task : all_) {
     if (!pass_.rollout || pass_.match.outdated(*task)) continue;
     if (pass_.is_active() && task->made_for.rollout) mark_progress(*task);
-    facts_.set(Mark::proven, serves(*task)
+    facts_.set(Mark::proven, is_up(*task, pass_)
                                  ? has_passed(task->status.applied_at + pass_.config.monitor)
                                  : task->status.state == TaskState::complete && !next_);
   }

@@ -200,6 +200,27 @@ def test_an_update_that_changes_the_port_loses_no_request(sites, order, replicas
     node1.skep("stack rm moved")
 
 
+@pytest.mark.parametrize("order, action", [("start-first", "rollback"), ("stop-first", "pause")])
+def test_an_update_with_a_wrong_port_fails_and_loses_no_request(sites, order, action):
+    def state():
+        return node1.get("/services/typo_web")["UpdateStatus"]["State"]
+
+    web = site("old", "typo.test:8000", order)
+    web["deploy"]["replicas"] = 2
+    deploy("typo", web=web)
+    sites.wait_for("typo.test")
+    eventually(lambda: len(node1.tasks("typo_web", "running")), 2)
+    with no_request_lost(sites, "typo.test"):
+        node1.skep("service update -d --health-cmd true --health-interval 1s --label-add skep.https=typo.test:8001",
+                   "--label-add", "skep.progress-deadline=15s", "--update-failure-action", action, "typo_web")
+        eventually(state, "paused" if action == "pause" else "rollback_completed")
+        if action == "pause":
+            eventually(lambda: node1.skep("service ps --no-trunc typo_web"), Matching("Running.* port for skep.https: 8001"))
+            node1.skep("service update -d --label-add skep.https=typo.test:8000 --label-rm skep.progress-deadline typo_web")
+            eventually(state, "completed")
+    node1.skep("stack rm typo")
+
+
 def test_a_websocket_lasts_until_the_old_task_stops(sites):
     deploy("chat", web=site("old", "chat.test:8000"))
     sites.wait_for("chat.test")

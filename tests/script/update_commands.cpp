@@ -15,6 +15,7 @@
 //   shutdown N | boot N                the node says that it shuts down, or that it is back
 //   unheard N                          the node stays silent after the managers' shutdown
 //   interrupted SLOT                   its node has stopped the slot's oldest task for a shutdown
+//   closed SLOT                        the slot's newest task runs, but its site's port is closed
 //   drain N | pause N | activate N     changes its availability
 //   zone N VALUE                       sets its label "zone"
 //   join | remove N                    adds a node, or removes one by force
@@ -41,6 +42,7 @@
 #include "core/base/time_text.hpp"
 #include "core/base/units.hpp"
 #include "core/requests/rollout_requests.hpp"
+#include "core/rules/https_label.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/modes.hpp"
 #include "tests/script/https_command.hpp"
@@ -235,6 +237,7 @@ class UpdateScript {
     }
     if (verb == "stopped") return report(slot_of(words), "shutdown", Which::oldest);
     if (verb == "interrupted") return report(slot_of(words), verb, Which::oldest);
+    if (verb == "closed") return report(slot_of(words), verb, Which::newest_wanted);
     if (verb == "lose") return world_->lose(number(words) - 1), "";
     if (verb == "regain") return world_->regain(number(words) - 1), "";
     if (verb == "leave")
@@ -354,12 +357,13 @@ class UpdateScript {
       if (which == Which::newest_wanted && task->desired > TaskState::running) continue;
       if (!chosen || (chosen->id < task->id) == (which == Which::newest_wanted)) chosen = task;
     }
-    if (chosen && word == "interrupted") {
+    if (chosen && model::is_among(word, "interrupted closed")) {
       return world_->ask([&](store::Draft& draft) {
         model::TaskStatus status = chosen->status;
         if (status.state >= TaskState::starting) status.container.emplace();
-        status.state = TaskState::shutdown;
-        status.interrupted = true;
+        status.interrupted = word == "interrupted";
+        status.state = status.interrupted ? TaskState::shutdown : TaskState::running;
+        if (word == "closed") status.error = std::string(model::kSitePortsClosed) + " 81";
         requests::report_status(draft, chosen->node, {{chosen->id, status}}, world_->now());
         return "";
       });

@@ -127,6 +127,10 @@ asio::awaitable<std::string> TaskController::await_listening() {
   co_return "";
 }
 
+bool TaskController::shows_closed_port() const {
+  return stored_.status.error.starts_with(model::kSitePortsClosed);
+}
+
 asio::awaitable<void> TaskController::check_ports() {
   if (!std::exchange(ports_due_, false)) {
     // Look again later: a slow program may listen at last.
@@ -135,16 +139,13 @@ asio::awaitable<void> TaskController::check_ports() {
     co_return;
   }
   std::string& shown = stored_.status.error;
-  const bool was_warned =
-      shown.starts_with(model::kNotListening) || shown.starts_with(model::kSitePortsClosed);
+  const bool was_warned = shown.starts_with(model::kNotListening) || shows_closed_port();
   ports_closed_ = was_warned;
   if (was_warned && node_.networks.cluster.awaits_ports()) co_return;
   const Result<std::string> warning = co_await ports_warning(node_, stored_.assigned, was_warned);
-  if (!warning) warn(warning.error());
-  ports_closed_ = warning && !warning->empty();
-  // An error of the health check or of the log driver comes first.
-  const bool may_show = ports_closed_ && stored_.error_source == ErrorSource::other;
-  if (!goes_on() || !(was_warned || may_show)) co_return;
+  if (!warning) co_return warn(warning.error());
+  ports_closed_ = !warning->empty();
+  if (!goes_on() || !(was_warned || ports_closed_)) co_return;
   const std::string text = ports_closed_ ? *warning : container_.warnings();
   if (std::exchange(shown, text) != text) publish_status();
   set_error_source(ports_closed_ ? ErrorSource::other : container_.warnings_source());

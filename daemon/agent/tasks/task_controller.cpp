@@ -421,13 +421,16 @@ asio::awaitable<void> TaskController::starting_step() {
   }
   std::string not_listening;
   if (!checked) not_listening = co_await await_listening();
+  // An update would go on at once if the first report of RUNNING didn't name a site's closed port.
+  co_await check_ports();
+  ports_due_ = true;
   if (!goes_on()) co_return;
   if (!not_listening.empty()) warn({ErrorKind::deadline, not_listening});
   // Put warnings in the status's error field, which is the only text that `service ps` shows.
-  const std::string warnings = container_.warnings();
+  const std::string warnings = shows_closed_port() ? stored_.status.error : container_.warnings();
   advance(TaskState::running, "started", warnings.empty() ? not_listening : warnings);
   wake_sidecars();
-  set_error_source(container_.warnings_source());
+  if (!shows_closed_port()) set_error_source(container_.warnings_source());
 }
 
 asio::awaitable<void> TaskController::running_step() {
@@ -473,7 +476,8 @@ asio::awaitable<void> TaskController::reload_step() {
 void TaskController::note_log_problem() {
   std::string& shown = stored_.status.error;
   const std::string warnings = container_.warnings();
-  if (shown == warnings || stored_.error_source == ErrorSource::health_check) return;
+  if (shown == warnings || stored_.error_source == ErrorSource::health_check || shows_closed_port())
+    return;
   if (container_.warnings_source() == ErrorSource::log_driver) {
     warn({ErrorKind::unavailable, warnings});
   } else if (stored_.error_source != ErrorSource::log_driver) {
@@ -504,7 +508,7 @@ void TaskController::note_health() {
   status.unhealthy = is_unhealthy;
   if (status.unhealthy) {
     status.error = "unhealthy container: " + failure;
-  } else if (failure != shown && base::mono_time() >= next_probe_report_) {
+  } else if (failure != shown && !shows_closed_port() && base::mono_time() >= next_probe_report_) {
     status.error = failure.empty() ? container_.warnings() : failure;
     set_error_source(failure.empty() ? container_.warnings_source() : ErrorSource::health_check);
   } else {

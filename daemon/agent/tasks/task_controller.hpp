@@ -124,6 +124,9 @@ class TaskController final : private ContainerOwner {
   asio::awaitable<std::string> await_listening();
   // Brings a running task's warning about its ports up to date, or waits until that is due.
   asio::awaitable<void> check_ports();
+  // Whether the task's error names a closed port of the label skep.https. No other warning may
+  // replace that one, because it holds an update back.
+  bool shows_closed_port() const;
 
   // sidecars.cpp defines the following, and explains the terms.
   bool is_sidecar() const { return !container_.config().spec.network_of.empty(); }

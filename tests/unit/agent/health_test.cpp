@@ -238,4 +238,19 @@ TEST_CASE_METHOD(CheckedNode, "a task runs at once if its check is disabled or h
 }
 
 }  // namespace
+TEST_CASE("the first report that a site's task runs names its closed port") {
+  World world;
+  world.listen_wait_max = std::chrono::milliseconds(1);
+  if (GENERATE(false, true))
+    world.runtime.image_config = R"({"Healthcheck":{"Test":["CMD","probe"],"Interval":5000000}})";
+  world.start_agent();
+  AssignedTask site = World::task(1);
+  site.service_labels["skep.https"] = "shop.test:81";
+  world.bring_up({site});
+  for (const TaskReport& one : world.reports) {
+    if (one.status.state == TaskState::running)
+      CHECK(one.status.error == "doesn't listen on its port for skep.https: 81");
+  }
+}
+
 }  // namespace skep::agent::test
