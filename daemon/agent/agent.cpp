@@ -52,10 +52,16 @@ constexpr std::chrono::seconds kRuntimeOutageMax{10};
 // free. This call blocks on disk I/O.
 Status check_room_for_a_container(const std::string& folder) {
   constexpr size_t kNeededBytes = 1 << 20;
+  constexpr size_t kNeededFiles = 32;  // each takes an inode
   SKEP_TRY_ASSIGN(const uint64_t free, storage::machine_files()->free_bytes(folder));
   if (free >= kNeededBytes) return {};
-  SKEP_TRY_ASSIGN(storage::NamelessFile file, storage::NamelessFile::create(folder));
-  return file.append(std::string(kNeededBytes, 'x'));
+  std::vector<storage::NamelessFile> files;
+  while (files.size() < kNeededFiles) {
+    SKEP_TRY_ASSIGN(storage::NamelessFile file, storage::NamelessFile::create(folder));
+    SKEP_TRY(file.append(std::string(kNeededBytes / kNeededFiles, 'x')));
+    files.push_back(std::move(file));
+  }
+  return {};
 }
 
 // The volumes that these containers use or are about to use.
@@ -197,6 +203,7 @@ class NodeAgent final : public Agent {
 
   asio::awaitable<Status> start() override {
     SKEP_CO_TRY(node_.volumes.load());
+    co_await check_free_space();  // before the node first describes itself to the managers
     SKEP_CO_TRY(co_await restore_containers());
     SKEP_CO_TRY(copies_.load());
     async::CoroutineGroup& background = node_.background;
@@ -454,15 +461,18 @@ class NodeAgent final : public Agent {
   // Stops the node from accepting tasks while its disk is full. Otherwise new tasks would fail
   // again and again, and recording them would use up the disk space that the databases have
   // reserved for recording removals.
+  asio::awaitable<void> check_free_space() {
+    std::function<Status()> check =
+        std::bind_front(check_room_for_a_container, node_.options.data_dir);
+    const Status room = co_await node_.disk.run(std::move(check));
+    const bool lacks_room = !room && room.error().kind == ErrorKind::exhausted;
+    if (std::exchange(out_of_space_, lacks_room) != lacks_room) node_.options.description_changed();
+  }
+
   asio::awaitable<void> watch_free_space() {
     while (true) {
-      std::function<Status()> check =
-          std::bind_front(check_room_for_a_container, node_.options.data_dir);
-      const Status room = co_await node_.disk.run(std::move(check));
-      const bool lacks_room = !room && room.error().kind == ErrorKind::exhausted;
-      if (std::exchange(out_of_space_, lacks_room) != lacks_room)
-        node_.options.description_changed();
       co_await async::sleep_for(base::until_next(node_.options.disk_period));
+      co_await check_free_space();
     }
   }
 

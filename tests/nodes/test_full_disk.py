@@ -72,9 +72,10 @@ def test_a_service_that_keeps_the_only_managers_disk_full_can_be_saved_and_remov
 def test_a_disk_without_inodes_counts_as_full_and_its_tasks_wait(new_cluster):
     node = new_cluster(1)[1]
     use_small_disk(node, "size=4g,nr_inodes=3000")
+    node.shell(f"cd {node.folder}/disk; touch $(seq -f spare%g 8)")  # too few for a container
     node.docker(f"run --name filler -v junk:/junk {BUSYBOX} sh -c 'cd /junk; ! seq 3000 | xargs touch'")
     node.stop_skepd()
-    node.shell(f"cd {node.folder}/disk; ! seq 100 | xargs touch")
+    node.shell(f"cd {node.folder}/disk; ! seq 100 | xargs touch && rm spare*")
     node.playground("start")
     eventually(lambda: "no space or inodes left" in error_of(node, node), within_s=30)
     wait_until_full(node)
