@@ -24,6 +24,9 @@ namespace {
 using model::Task;
 using model::TaskState;
 
+// How a pending task's error begins if only a task that is being stopped keeps it from its node.
+constexpr char kQueued[] = "waiting for a task ";
+
 // Orders tasks for placement, so that free resources go first to the replicas that have no other
 // task. A replacement for an old task that hasn't been told to stop yet goes last: if no room is
 // left, the replacement can still take over the old task's resources.
@@ -226,13 +229,13 @@ class SpecPass {
                       Refusals& refused) {
     const store::Row<Task> former = removed_sharing_service(draft_, *task, node->id);
     if (former && !store::is_silent(draft_, former->node)) {
-      leave_pending(
-          task, "waiting for a task of the removed service " + former->service_name + " to stop");
+      leave_pending(task,
+                    kQueued + ("of the removed service " + former->service_name + " to stop"));
       return true;
     }
     if (try_node(task, node->id, refused, volumes_at(node, *task))) return true;
     if (!fits_soon(draft_, demand_, *task, node)) return false;
-    leave_pending(task, "waiting for a task on " + node->description.hostname + " to stop");
+    leave_pending(task, kQueued + ("on " + node->description.hostname + " to stop"));
     return true;
   }
 
@@ -449,6 +452,10 @@ Placed place_tasks(store::Draft& draft, Indexes& indexes,
   Demand demand = demand_of(draft, *spec, {first->service, first->spec_version});
   demand.cut_off = cut_off_nodes(draft, first->service, spec->task);
   return SpecPass(draft, indexes, std::move(demand), now, budget).run(tasks, scope);
+}
+
+bool waits_for_a_stop(const Task& task) {
+  return !task.node && task.status.error.starts_with(kQueued);
 }
 
 bool share_place(store::Draft& draft, const Task& old, const Task& next, model::WallTime now) {

@@ -70,6 +70,10 @@ bool may_fit(const store::View& view, const NodeLoads& loads, const model::SpecK
 void enforce(store::Draft& draft, model::NodeId node, model::WallTime now,
              const std::function<bool(const model::Task&)>& is_moved);
 
+// Whether the pending task is tied to a node, by its volumes or its placement group, and will be
+// placed there as soon as another task has stopped. That task may belong to any service.
+bool waits_for_a_stop(const model::Task& task);
+
 // Handles a new task `next` that fits on no node: places it on the node of the task `old` if it
 // would fit there without `old`, and otherwise returns false. The node can prepare `next`, but
 // starts it only after `old` has terminated. No other task gets that capacity meanwhile. Scans the

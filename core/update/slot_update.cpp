@@ -295,10 +295,10 @@ model::WallTime SlotUpdate::free_since(const Task& task) const {
 }
 
 // Whether the task fits on no node and has no old task to replace, as after the loss of a node.
-// Such a task neither delays nor fails the update. False while another task of its slot is still
-// stopping, since that will make room.
+// Such a task neither delays nor fails the update. False while the task only waits for another task
+// to stop, in its slot or on the node that it is tied to.
 bool SlotUpdate::waits_for_a_node(const Task& task) const {
-  return old_.empty() && lacks_a_node(draft_, task);
+  return old_.empty() && lacks_a_node(draft_, task) && !scheduler::waits_for_a_stop(task);
 }
 
 // Whether `time` has passed. If not, schedules another check of this slot for that time.
