@@ -56,7 +56,9 @@ bool may_stay(const store::View& view, const model::Task& task) {
 }
 
 bool is_current(const store::View& view, const model::Service& service, const model::Task& task) {
-  const bool moves = task.stops_for.rebalance && (task.wanted() || model::is_rebalancing(service));
+  // If a task ends before the rebalance gets to it, its replacement is an ordinary restart.
+  const bool was_moved = task.stops_for.successor && model::is_rebalancing(service);
+  const bool moves = task.stops_for.rebalance && (task.wanted() || was_moved);
   return !moves && view.spec_of(task)->task == view.spec_of(service)->task;
 }
 
