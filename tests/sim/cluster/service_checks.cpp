@@ -256,6 +256,10 @@ Status check_lost_node(const Decision& decision, const TaskRow& task, const Slot
       model::rollout_message(decision.service).starts_with("update rolled back due to failure") &&
       !is_in_grace(*decision.before.spec_of(*earlier)))
     return {};
+  // After a stall, one decision may both interrupt the tasks of a node that shuts down and mark it down.
+  if (task->status.interrupted && node->is_shutting_down() &&
+      !is_down(decision.before.node(node->id)))
+    return {};
   // Scaling down removes a task instead, and a start-first update stops it once its successor ran.
   const bool given_up = serves(decision.before.task(task->id)) && !task->ended() &&
                         task->desired == TaskState::shutdown;
