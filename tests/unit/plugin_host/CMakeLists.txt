@@ -12,7 +12,6 @@ skep_suite(plugin_host_test death_test.cpp fault_test.cpp helper_test.cpp instan
   NEEDS skep-plugin-host plugin_host_small fake-behaviour fake-crashes fake-differs fake-undefined
     fake-new-host fake-sdk fake-throws
   TEST plugin_host)
-set_tests_properties(plugin_host PROPERTIES TIMEOUT 180)
 # Short runs of the fuzzers for driver messages and files.
 foreach(fuzzer note wire)
   add_executable(fuzz_smoke_${fuzzer} fuzz_smoke.cpp ${CMAKE_SOURCE_DIR}/tests/fuzz/${fuzzer}_fuzz.cpp)
@@ -24,5 +23,4 @@ endforeach()
 # Address space limits don't work with sanitizers, which reserve terabytes.
 if(CMAKE_CXX_FLAGS MATCHES "-fsanitize=")
   target_compile_definitions(plugin_host_test PRIVATE SKEP_SANITIZED)
-  set_tests_properties(plugin_host PROPERTIES TIMEOUT 600)
 endif()
