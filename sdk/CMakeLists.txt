@@ -1,13 +1,11 @@
-# The driver contract, and the code on both its sides. The folders are of three sorts (docs/drivers/abi.md):
+# What the author of a driver gets (`./dev sdk PREFIX`, docs/drivers/abi.md). It includes nothing else of the project.
 #
-# - Installed, and promised for all of 1.x. include/ is the contract itself, with convenience layers in skep/cpp/ and
-#   skep/c/. cmake/ builds a driver the same way in this tree and against an installed SDK (`./dev sdk PREFIX`).
-#   examples/ are the templates of `skep plugin new`.
+# - Promised for all of 1.x. include/ is the contract itself, with convenience layers in skep/cpp/ and skep/c/. cmake/
+#   builds a driver the same way in this tree and against an installed SDK. examples/ are the templates of
+#   `skep plugin new`.
 # - Installed as sources, but not promised: os/ and net/, the toolbox of the shipped drivers.
-# - Internal. abi/ rejects incompatible changes, schema/ generates code from the contract, host/ loads drivers,
-#   conformance/ tests them, and archive/ copies trees of files.
 #
-# Only the internal folders and os/fail.hpp use core/, for its Result. No driver may include them; `./dev tidy` checks that.
+# The conformance kit comes as the program skep-plugin-test. Its sources are in lib/.
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
 set(SKEP_GENERATED ${CMAKE_BINARY_DIR}/contract CACHE INTERNAL "the files that are generated from the driver contract")
 set(SKEP_GENERATOR_PYTHON ${Python3_EXECUTABLE} CACHE INTERNAL "")
@@ -16,12 +14,12 @@ set(SKEP_GENERATOR_PYTHON ${Python3_EXECUTABLE} CACHE INTERNAL "")
 # it. An edit of a header or a generator makes CMake configure again.
 function(skep_generate script)
   set(sdk ${CMAKE_CURRENT_FUNCTION_LIST_DIR})
-  file(GLOB inputs ${sdk}/include/skep/*.h ${sdk}/schema/*.py)
+  file(GLOB inputs ${sdk}/include/skep/*.h ${sdk}/../lib/schema/*.py)
   set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${inputs} ${script})
   execute_process(COMMAND ${SKEP_GENERATOR_PYTHON} -B ${script} ${sdk}/include ${SKEP_GENERATED}
     WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR} COMMAND_ERROR_IS_FATAL ANY)
 endfunction()
-skep_generate(schema/generate.py)
+skep_generate(../lib/schema/generate.py)
 
 add_library(skep_sdk INTERFACE)
 add_library(skep::sdk ALIAS skep_sdk)
@@ -32,13 +30,8 @@ target_include_directories(skep_sdk INTERFACE
 
 include(cmake/skep_add_plugin.cmake)
 
-add_subdirectory(abi)
-add_subdirectory(archive)
 add_subdirectory(os)
-add_subdirectory(host)
 add_subdirectory(net)
-add_subdirectory(schema)
-add_subdirectory(conformance)
 if(SKEP_TESTS)
   add_subdirectory(examples)
 endif()

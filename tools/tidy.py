@@ -34,8 +34,8 @@ version""".split())
 LAYER_0 = "(base|templates|model|rules)/"
 # (files, forbidden includes, reason)
 LAYERS = [
-    (r"compose/", rf"(daemon|cli|sdk|plugins|tests)/|core/(?!{LAYER_0})|fstream", "compose does no I/O, and knows only the model"),
-    (r"core/", r"(compose|daemon|cli|sdk|plugins|tests|skep)/", "core must not depend on higher layers"),
+    (r"compose/", rf"(daemon|cli|sdk|lib|plugins|tests)/|core/(?!{LAYER_0})|fstream", "compose does no I/O, and knows only the model"),
+    (r"core/", r"(compose|daemon|cli|sdk|lib|plugins|tests|skep)/", "core must not depend on higher layers"),
     (r"core/base/", r"core/(?!base/)", "core/base is the lowest layer"),
     (r"core/templates/", r"core/(?!base/|templates/)", "the template engine knows no object of the model"),
     (r"core/model/(?!codec/)", r"core/(?!base/|model/)", "the structs depend only on core/base"),
@@ -69,13 +69,12 @@ LAYERS = [
     (r"daemon/agent/session/", r"daemon/drivers/|daemon/agent/(?!session/|assignments\.)",
      "the session shares only assignments.hpp with the agent"),
     (r"cli/", r"(plugins|tests)/", "the command line must not depend on plugins or tests"),
-    (r"sdk/(include|examples)/", r"(core|compose|daemon|cli|tests|sdk)/", "the promised part of the SDK stands alone"),
-    (r"(plugins|sdk/net)/", r"(core|compose|daemon|cli|tests)/|sdk/(?!os/|net/)|sdk/os/fail\.",
-     "drivers may depend only on the SDK"),
-    (r"sdk/os/(?!fail\.)", r"(core|daemon|cli|tests|skep)/|sdk/(?!os/)|sdk/os/fail\.", "the toolbox is part of every driver"),
-    (r"sdk/(archive|host|conformance|schema)/", r"(core/(?!base/(result|expected)\.hpp)|daemon/|cli/|tests/)",
+    (r"sdk/(include|examples)/", r"sdk/", "the promised part of the SDK stands alone"),
+    (r"(plugins|sdk)/", r"(core|compose|daemon|cli|features|lib|tests)/", "drivers and the SDK may depend only on the SDK"),
+    (r"sdk/os/", r"skep/|sdk/(?!os/)", "the toolbox is part of every driver"),
+    (r"lib/", r"core/(?!base/(result|expected)\.hpp)|(compose|daemon|cli|features|tests)/",
      "driver hosts and skep-archive may depend only on the SDK and the project's error type"),
-    (r"sdk/", r"plugins/", "the SDK must not depend on a driver"),
+    (r"(sdk|lib)/", r"plugins/", "the SDK and its hosts must not depend on a driver"),
 ]
 
 # Headers that may pull in a heavy library, with the reason.
@@ -83,7 +82,7 @@ HEAVY = re.compile(r"nlohmann/json\.hpp|boost/beast|spdlog/|grpc")
 HEAVY_ALLOWED = {
     "cmake/common_templates.hpp": "only part of precompiled headers",
     "sdk/include/skep/cpp/driver.hpp": "header-only for authors; in skepd only drivers/client.cpp includes it",
-    "sdk/conformance/outcome.hpp": "only cases include it, and they need JSON; other code uses kit.hpp",
+    "lib/conformance/outcome.hpp": "only cases include it, and they need JSON; other code uses kit.hpp",
     "daemon/api/docker_json/field_table.hpp": "templates over JSON, used inside that folder only",
 }
 
@@ -99,7 +98,7 @@ EVERYWHERE = r""
 HEADERS = r".*\.(hpp|h)$"
 PURE = r"core/"
 # The C++ that must use sdk/os. The archiver and the conformance kit confine processes in ways of their own.
-TOOLBOX_USERS = r"(core|compose|cli|daemon|plugins|sdk/(host|net))/.*pp$"
+TOOLBOX_USERS = r"(core|compose|cli|daemon|plugins|features|lib/host|sdk/net)/.*pp$"
 FORBIDDEN_CODE = [
     (r"\b(posix_spawnp?|v?fork|popen)\(", TOOLBOX_USERS, None, "start processes with sdk/os/process.hpp"),
     (r"\b(setns|unshare)\([^;|]*CLONE_NEWNET\)", TOOLBOX_USERS, None, "use sdk/os/namespaces.hpp"),
@@ -112,7 +111,7 @@ FORBIDDEN_CODE = [
     (r"\busing namespace\b", HEADERS, None, "`using namespace` in a header"),
     (r"\bstd::w?regex\b|#include <regex>", EVERYWHERE, None, "std::regex: slow, and it overflows the stack"),
     # The SDK's names are part of the contract with authors of drivers.
-    (r"\bconstexpr\s[^=(;{]*[\s&*](?!k[A-Z]|operator)[a-z]\w*(\[\w*\])?\s*[={]", EVERYWHERE, r"sdk/(include|examples|abi)/",
+    (r"\bconstexpr\s[^=(;{]*[\s&*](?!k[A-Z]|operator)[a-z]\w*(\[\w*\])?\s*[={]", EVERYWHERE, r"sdk/(include|examples)/|lib/abi/",
      "name a constant kCamelCase"),
     (r"\bspdlog(::|/)", EVERYWHERE, r"daemon/base/log\.cpp|tests/", "log through daemon/base/log.hpp"),
     # Storage has its own seam to the file system, for tests that lose unsynced writes.
@@ -519,7 +518,7 @@ def check_links(path):
             report(path, line, f"broken link: {found[1]}")
         elif anchor and full.endswith(".md") and anchor not in anchors(read(full)):
             report(path, line, f"no such heading: {found[1]}")
-    for found in re.finditer(r"`((?:core|daemon|cli|sdk|plugins|tests|docs|tools|cmake|web)/[\w./-]*)`", text):
+    for found in re.finditer(r"`((?:core|daemon|cli|features|sdk|lib(?!/skep/)|plugins|tests|docs|tools|cmake|web)/[\w./-]*)`", text):
         if not os.path.exists(os.path.join(ROOT, found[1])):
             report(path, line_at(text, found.start()), f"no such path: {found[1]}")
 

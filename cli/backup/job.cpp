@@ -18,7 +18,7 @@
 #include "cli/output/terminal.hpp"
 #include "cli/values.hpp"
 #include "core/base/printable.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/json.hpp"
 

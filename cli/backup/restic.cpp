@@ -13,7 +13,7 @@
 #include "cli/values.hpp"
 #include "core/base/printable.hpp"
 #include "core/base/text.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/json.hpp"
 #include "sdk/os/process.hpp"

@@ -25,7 +25,7 @@
 #include "core/base/printable.hpp"
 #include "core/model/backups.hpp"
 #include "core/rules/image_reference.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/json.hpp"
 #include "sdk/os/sockets.hpp"

@@ -25,7 +25,7 @@
 #include "core/rules/mounts.hpp"
 #include "core/rules/task_templates.hpp"
 #include "core/templates/template.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/json.hpp"
 

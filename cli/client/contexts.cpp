@@ -12,7 +12,7 @@
 
 #include "cli/json.hpp"
 #include "core/base/text.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/json.hpp"
 

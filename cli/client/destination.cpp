@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 
 namespace skep::cli {

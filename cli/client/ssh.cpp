@@ -13,7 +13,7 @@
 
 #include "core/base/printable.hpp"
 #include "core/base/text.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/pidfd.hpp"
 #include "sdk/os/sockets.hpp"

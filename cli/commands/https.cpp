@@ -7,7 +7,7 @@
 
 #include "cli/commands/commands.hpp"
 #include "cli/output/listing.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 
 namespace skep::cli {

@@ -22,8 +22,8 @@
 #include "cli/plugin/file_report.hpp"
 #include "cli/plugin/project.hpp"
 #include "cli/values.hpp"
-#include "sdk/conformance/kit.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/conformance/kit.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/process.hpp"
 

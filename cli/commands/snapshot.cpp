@@ -17,7 +17,7 @@
 #include "cli/commands/swarm_lock.hpp"
 #include "cli/output/new_file.hpp"
 #include "cli/output/terminal.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 
 namespace skep::cli {

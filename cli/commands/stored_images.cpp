@@ -19,7 +19,7 @@
 #include "core/base/text.hpp"
 #include "core/base/time_text.hpp"
 #include "core/rules/image_reference.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/sockets.hpp"
 
 namespace skep::cli {

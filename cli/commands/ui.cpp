@@ -15,7 +15,7 @@
 
 #include "cli/commands/commands.hpp"
 #include "cli/output/terminal.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 
 namespace skep::cli {
 namespace {

@@ -12,7 +12,7 @@
 
 #include "cli/import/steps.hpp"
 #include "cli/output/terminal.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/json.hpp"
 #include "sdk/os/process.hpp"
 

@@ -9,8 +9,8 @@
 
 #include "cli/machine/facts.hpp"
 #include "core/base/text.hpp"
-#include "sdk/host/note.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/host/note.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/process.hpp"
 

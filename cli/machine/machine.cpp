@@ -18,7 +18,7 @@
 #include "cli/values.hpp"
 #include "core/base/base64.hpp"
 #include "core/base/text.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 
 namespace skep::cli::machine {

@@ -10,7 +10,7 @@
 #include <cerrno>
 #include <cstdio>
 
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 
 namespace skep::cli {

@@ -16,7 +16,7 @@
 #include <utility>
 #include "cli/output/new_file.hpp"
 #include "core/base/printable.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 
 namespace skep::cli {
 namespace {

@@ -26,7 +26,7 @@
 #include <utility>
 
 #include "cli/playground/process.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/namespaces.hpp"
 #include "sdk/os/process.hpp"
 

@@ -9,7 +9,7 @@
 #include <nlohmann/json.hpp>
 
 #include "core/base/address.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 
 namespace skep::cli::playground {

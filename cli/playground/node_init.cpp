@@ -21,7 +21,7 @@
 
 #include "cli/playground/node_config.hpp"
 #include "cli/playground/process.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/process.hpp"
 #include "sdk/os/sockets.hpp"
 

@@ -21,7 +21,7 @@
 #include <thread>
 
 #include "core/base/text.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/namespaces.hpp"
 #include "sdk/os/pidfd.hpp"

@@ -22,7 +22,7 @@
 #include "cli/playground/process.hpp"
 #include "core/base/result.hpp"
 #include "core/base/text.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/namespaces.hpp"
 

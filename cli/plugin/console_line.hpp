@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "core/base/result.hpp"
-#include "sdk/host/catalog.hpp"
+#include "lib/host/catalog.hpp"
 
 namespace skep::cli {
 

@@ -1,4 +1,4 @@
-// `skep plugin inspect FILE`: runs the plugin loader's checks (sdk/host/note.hpp) and reports them.
+// `skep plugin inspect FILE`: runs the plugin loader's checks (lib/host/note.hpp) and reports them.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/plugin/file_report.hpp"
 

@@ -12,8 +12,8 @@
 
 #include "cli/json.hpp"
 #include "core/base/result.hpp"
-#include "sdk/host/elf_facts.hpp"
-#include "sdk/host/note.hpp"
+#include "lib/host/elf_facts.hpp"
+#include "lib/host/note.hpp"
 
 namespace skep::cli {
 

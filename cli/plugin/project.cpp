@@ -15,7 +15,7 @@
 #include <set>
 
 #include "core/base/text.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 
 namespace skep::cli {

@@ -13,7 +13,7 @@
 #include "core/rules/constraint.hpp"
 #include "core/rules/image_reference.hpp"
 #include "core/rules/platforms.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/process.hpp"
 
 namespace skep::cli {

@@ -11,7 +11,7 @@
 #include <filesystem>
 
 #include "cli/stack/image_files.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 
 namespace skep::cli {

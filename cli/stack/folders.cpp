@@ -14,7 +14,7 @@
 #include "core/model/stack.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/mounts.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/json.hpp"
 

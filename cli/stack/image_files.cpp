@@ -16,7 +16,7 @@
 #include "cli/values.hpp"
 #include "core/base/text.hpp"
 #include "core/rules/platforms.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/json.hpp"
 

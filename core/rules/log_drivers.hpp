@@ -21,7 +21,7 @@ inline constexpr const char* kDefaultLogDriver = "json-file";
 inline constexpr std::array kLogDrivers = {"fluentd", "journald", "json-file",
                                            "local",   "none",     "syslog"};
 
-// The server that log lines are sent to. Mirrors "log.forward" in sdk/schema/runtime.json.
+// The server that log lines are sent to. Mirrors "log.forward" in lib/schema/runtime.json.
 struct LogServer {
   std::string protocol{}, transport{}, host{};
   int64_t port = 0;

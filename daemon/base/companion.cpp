@@ -10,7 +10,7 @@
 #include <filesystem>
 
 #include "daemon/base/random_ids.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/sockets.hpp"
 #include "sdk/os/systemd.hpp"
 

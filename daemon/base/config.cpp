@@ -16,7 +16,7 @@
 #include "core/rules/generic_resources.hpp"
 #include "core/rules/host_grants.hpp"
 #include "core/rules/networks.hpp"
-#include "sdk/host/limits.hpp"
+#include "lib/host/limits.hpp"
 #include "sdk/os/files.hpp"
 
 namespace skep::base {

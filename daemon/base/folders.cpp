@@ -7,7 +7,7 @@
 
 #include <cerrno>
 
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 
 namespace skep::base {
 

@@ -18,7 +18,7 @@
 #include <cstddef>
 #include <vector>
 
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 
 namespace skep::base {
 namespace {

@@ -17,7 +17,7 @@
 
 #include "daemon/base/companion.hpp"
 #include "daemon/dns/task_namespace.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/namespaces.hpp"
 #include "sdk/os/process.hpp"

@@ -16,7 +16,7 @@
 #include <memory>
 
 #include "daemon/dns/control.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/namespaces.hpp"
 

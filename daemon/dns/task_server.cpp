@@ -11,7 +11,7 @@
 #include <boost/asio/use_awaitable.hpp>
 
 #include "daemon/dns/control.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 
 namespace skep::dns {
 namespace {

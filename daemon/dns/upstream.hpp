@@ -17,7 +17,7 @@
 #include "daemon/dns/answer.hpp"
 #include "daemon/dns/control.hpp"
 #include "daemon/dns/root_process.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 
 namespace skep::dns {
 

@@ -20,8 +20,8 @@
 #include "daemon/drivers/pending_call.hpp"
 #include "daemon/drivers/plugin_config.hpp"
 #include "daemon/drivers/restore_plan.hpp"
-#include "sdk/host/catalog.hpp"
-#include "sdk/host/note.hpp"
+#include "lib/host/catalog.hpp"
+#include "lib/host/note.hpp"
 
 namespace skep::drivers {
 

@@ -29,7 +29,7 @@
 #include "daemon/base/async/signal.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/drivers/driver_host.hpp"
-#include "sdk/host/helper.hpp"
+#include "lib/host/helper.hpp"
 
 namespace skep::drivers {
 

@@ -12,8 +12,8 @@
 #include "daemon/base/clock.hpp"
 #include "daemon/base/folders.hpp"
 #include "daemon/drivers/client.hpp"
+#include "lib/schema/json_schema.hpp"
 #include "sdk/os/json.hpp"
-#include "sdk/schema/json_schema.hpp"
 #include "skep/abi.h"
 
 namespace skep::drivers {

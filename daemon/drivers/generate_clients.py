@@ -10,7 +10,7 @@ SPDX-License-Identifier: Apache-2.0
 import pathlib
 import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "sdk/schema"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/schema"))
 import cpp
 from contract import Contract, write_if_changed
 

@@ -16,8 +16,8 @@
 
 #include "daemon/base/clock.hpp"
 #include "daemon/drivers/driver_host.hpp"
-#include "sdk/host/instance.hpp"
-#include "sdk/host/worker_pool.hpp"
+#include "lib/host/instance.hpp"
+#include "lib/host/worker_pool.hpp"
 
 namespace skep::drivers {
 

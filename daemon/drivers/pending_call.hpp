@@ -29,7 +29,7 @@
 #include "daemon/base/clock.hpp"
 #include "daemon/drivers/plugin_log.hpp"
 #include "daemon/drivers/plugin_metrics.hpp"
-#include "sdk/host/catalog.hpp"
+#include "lib/host/catalog.hpp"
 #include "skep/abi.h"
 
 namespace skep::drivers {

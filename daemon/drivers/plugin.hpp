@@ -29,8 +29,8 @@
 #include "daemon/drivers/pending_call.hpp"
 #include "daemon/drivers/plugin_config.hpp"
 #include "daemon/drivers/restore_plan.hpp"
-#include "sdk/host/catalog.hpp"
-#include "sdk/host/note.hpp"
+#include "lib/host/catalog.hpp"
+#include "lib/host/note.hpp"
 
 namespace skep::drivers {
 
@@ -45,7 +45,7 @@ class Plugin {
  public:
   // Checks the library file, reads the metadata in its ELF note, and starts and configures the
   // driver. If the driver runs in its own process, use await_first_start() to wait for that
-  // process. Fails only for problems that the operator must fix: those in sdk/host/note.hpp,
+  // process. Fails only for problems that the operator must fix: those in lib/host/note.hpp,
   // `config_rejected` and `init_timed_out`. A process that dies during startup is not an error:
   // report() shows it, and it is restarted. `changed` is called on the event loop when report()'s
   // state changes. This function blocks the loop while it copies the file, and while it loads the

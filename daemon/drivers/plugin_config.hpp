@@ -9,7 +9,7 @@
 #include <optional>
 #include <string>
 
-#include "sdk/host/helper.hpp"
+#include "lib/host/helper.hpp"
 
 namespace skep::drivers {
 

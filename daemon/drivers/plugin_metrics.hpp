@@ -14,7 +14,7 @@
 #include <string_view>
 
 #include "core/base/result.hpp"
-#include "sdk/host/catalog.hpp"
+#include "lib/host/catalog.hpp"
 
 namespace skep::drivers {
 

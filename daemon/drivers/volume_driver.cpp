@@ -5,7 +5,7 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
-#include "sdk/host/utf8.hpp"
+#include "lib/host/utf8.hpp"
 
 namespace skep::drivers {
 namespace {

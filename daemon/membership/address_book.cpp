@@ -9,7 +9,7 @@
 #include "daemon/membership/advertise.hpp"
 #include "daemon/membership/spare_file.hpp"
 #include "daemon/transport/address.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 
 namespace skep::membership {

@@ -18,8 +18,8 @@
 #include "core/rules/networks.hpp"
 #include "daemon/agent/networks/kernel_tables.hpp"
 #include "daemon/transport/address.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/descriptor.hpp"
-#include "sdk/os/fail.hpp"
 
 namespace skep::membership {
 namespace {

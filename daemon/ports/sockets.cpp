@@ -16,7 +16,7 @@
 #include <cstring>
 #include <fstream>
 
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 
 namespace skep::ports {
 namespace {

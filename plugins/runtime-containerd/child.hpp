@@ -17,7 +17,7 @@
 
 namespace skep::containerd {
 
-// One run of skep-archive, the program that copies files for the driver. sdk/archive/container.cpp
+// One run of skep-archive, the program that copies files for the driver. lib/archive/container.cpp
 // lists its actions. It is a process of its own, because it parses a user's archive and can hang on
 // a volume. Destroying the object kills the process and waits for it. One thread at a time.
 class ArchiveJob {

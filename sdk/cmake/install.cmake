@@ -28,7 +28,7 @@ install(DIRECTORY ${SKEP_GENERATED}/schema/ DESTINATION ${SKEP_SDK_SHARE}/schema
 install(DIRECTORY ${skep_sdk_source}/examples
   DESTINATION ${SKEP_SDK_SHARE} COMPONENT sdk PATTERN examples/CMakeLists.txt EXCLUDE)
 install(DIRECTORY ${skep_sdk_source}/os ${skep_sdk_source}/net DESTINATION ${SKEP_SDK_SHARE}/toolbox/sdk
-  COMPONENT sdk PATTERN CMakeLists.txt EXCLUDE PATTERN fail.hpp EXCLUDE)
+  COMPONENT sdk PATTERN CMakeLists.txt EXCLUDE)
 install(DIRECTORY ${CMAKE_SOURCE_DIR}/docs/drivers DESTINATION ${SKEP_SDK_SHARE}/docs COMPONENT sdk)
 install(FILES ${CMAKE_SOURCE_DIR}/LICENSE DESTINATION ${SKEP_SDK_SHARE} COMPONENT sdk)
 

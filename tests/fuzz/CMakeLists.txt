@@ -27,11 +27,11 @@ skep_fuzzer(frame frame_fuzz.cpp
   LINK skep_pki skep_rpc_proto skep_raft_proto skep_raft skep_codec skep_model)
 # Inspection of a plugin file before it is loaded.
 skep_fuzzer(note note_fuzz.cpp
-  FILES sdk/host/elf_facts.cpp sdk/host/note.cpp
+  FILES lib/host/elf_facts.cpp lib/host/note.cpp
   LINK skep_sdk skep_model fmt::fmt OpenSSL::Crypto PkgConfig::SKEP_LIBELF)
 # The protocol between a helper process and its host.
 skep_fuzzer(wire wire_fuzz.cpp
-  FILES sdk/host/catalog.cpp sdk/host/utf8.cpp sdk/host/wire.cpp
+  FILES lib/host/catalog.cpp lib/host/utf8.cpp lib/host/wire.cpp
   LINK skep_sdk skep_model)
 # A container's DNS queries.
 skep_fuzzer(dns dns_fuzz.cpp

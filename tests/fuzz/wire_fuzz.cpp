@@ -9,8 +9,8 @@
 #include <string_view>
 
 #include "core/base/result.hpp"
-#include "sdk/host/utf8.hpp"
-#include "sdk/host/wire.hpp"
+#include "lib/host/utf8.hpp"
+#include "lib/host/wire.hpp"
 
 namespace {
 

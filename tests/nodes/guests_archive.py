@@ -85,7 +85,7 @@ def test_the_bundled_restic_saves_and_restores_a_volume(one):
 
 @after(test_a_bare_machine_runs_containers_with_the_bundled_programs)
 def test_an_upgrade_keeps_containers_and_other_drivers_and_prefers_programs_that_came_later(one):
-    one.put(TREE / "sdk/abi/released/1.0/volume-dir-c.so", "/opt/skep/lib/skep/plugins/other.so")
+    one.put(TREE / "lib/abi/released/1.0/volume-dir-c.so", "/opt/skep/lib/skep/plugins/other.so")
     one.put(DEBIAN / "usr/lib/x86_64-linux-gnu/libcjson.so.1", "/usr/lib/libcjson.so.1")
     one.put(DEBIAN / "usr/sbin/runc", "/usr/sbin/runc")
     one.put(DEBIAN / "lib/systemd/system/containerd.service", "/etc/systemd/system/containerd.service")

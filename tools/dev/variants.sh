@@ -86,7 +86,7 @@ build_with_gcc() {
   cmake -S . -B out/gcc -G Ninja --log-level=WARNING -DCMAKE_BUILD_TYPE=RelWithDebInfo -DCMAKE_CXX_COMPILER=g++-12 \
     -DCMAKE_C_COMPILER=gcc-12 -DCMAKE_CXX_COMPILER_LAUNCHER=ccache -DSKEP_OPTIMIZE=OFF \
     -DCMAKE_RUNTIME_OUTPUT_DIRECTORY="$PWD/out/gcc/bin" -DSKEP_PLUGIN_OUTPUT_DIRECTORY="$PWD/out/gcc/plugins" &&
-    cmake --build out/gcc --parallel "$(nproc)" --target core/all sdk/all
+    cmake --build out/gcc --parallel "$(nproc)" --target core/all sdk/all lib/all
 }
 
 # Builds core and sdk with the other compiler. A failed build counts as one failed test.

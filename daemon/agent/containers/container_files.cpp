@@ -6,7 +6,7 @@
 #include <system_error>
 
 #include "daemon/base/folders.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 
 namespace skep::agent {

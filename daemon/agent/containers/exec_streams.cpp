@@ -20,7 +20,7 @@
 #include "daemon/agent/containers/container_files.hpp"
 #include "daemon/agent/errors.hpp"
 #include "daemon/base/folders.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 
 namespace skep::agent {
 

@@ -31,8 +31,8 @@
 #include "daemon/agent/containers/container_files.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/descriptor.hpp"
-#include "sdk/os/fail.hpp"
 #include "sdk/os/json.hpp"
 #include "sdk/os/truncation.hpp"
 

@@ -22,7 +22,7 @@
 #include "daemon/agent/standalone/standalone_spec.hpp"
 #include "daemon/base/async/signal.hpp"
 #include "daemon/base/log.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/sockets.hpp"
 
 namespace skep::agent {

@@ -12,7 +12,7 @@
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 
 namespace skep::agent {

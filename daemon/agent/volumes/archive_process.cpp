@@ -18,7 +18,7 @@
 
 #include "core/base/printable.hpp"
 #include "daemon/base/async/within.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/pidfd.hpp"
 #include "sdk/os/process.hpp"
 #include "sdk/os/sockets.hpp"

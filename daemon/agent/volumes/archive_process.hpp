@@ -1,5 +1,5 @@
 // Runs skep-archive, the helper program that packs and unpacks volumes, and relays data between it
-// and the API client. sdk/archive/protocol.hpp defines the messages.
+// and the API client. lib/archive/protocol.hpp defines the messages.
 //
 // Every wait has a timeout, because containers may be paused meanwhile. Runs on the event loop.
 // SPDX-License-Identifier: Apache-2.0
@@ -11,7 +11,7 @@
 
 #include "daemon/agent/volumes/volume_copies.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
-#include "sdk/archive/protocol.hpp"
+#include "lib/archive/protocol.hpp"
 #include "sdk/os/descriptor.hpp"
 
 namespace skep::agent {

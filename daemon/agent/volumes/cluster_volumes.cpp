@@ -17,7 +17,7 @@
 #include "daemon/agent/volumes/path_probes.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/folders.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 
 namespace skep::agent {

@@ -24,7 +24,7 @@
 
 #include "daemon/base/async/signal.hpp"
 #include "daemon/base/clock.hpp"
-#include "sdk/host/spawner.hpp"
+#include "lib/host/spawner.hpp"
 #include "sdk/os/pidfd.hpp"
 
 namespace skep::agent {

@@ -41,7 +41,7 @@ class PathProbes {
   explicit PathProbes(boost::asio::any_io_executor loop,
                       std::chrono::milliseconds limit = std::chrono::seconds(3));
   // Kills the checks in progress and leaves unkillable ones to the daemon's reaper
-  // (sdk/host/spawner.hpp). Never blocks.
+  // (lib/host/spawner.hpp). Never blocks.
   ~PathProbes();
   PathProbes(const PathProbes&) = delete;
   PathProbes& operator=(const PathProbes&) = delete;

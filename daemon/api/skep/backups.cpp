@@ -22,7 +22,7 @@
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/base/time_zones.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/json.hpp"
 #include "sdk/os/pidfd.hpp"

@@ -17,7 +17,7 @@
 #include "daemon/base/companion.hpp"
 #include "daemon/base/link.hpp"
 #include "daemon/base/log.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/sockets.hpp"
 
 namespace skep::api {

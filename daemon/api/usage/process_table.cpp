@@ -10,8 +10,8 @@
 #include <utility>
 
 #include "core/base/text.hpp"
-#include "sdk/host/spawner.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/host/spawner.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/process.hpp"
 
 namespace skep::api {

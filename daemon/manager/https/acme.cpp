@@ -15,7 +15,7 @@
 #include "core/base/text.hpp"
 #include "daemon/base/folders.hpp"
 #include "daemon/base/sandbox.hpp"
-#include "sdk/os/fail.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/process.hpp"
 

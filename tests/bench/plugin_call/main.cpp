@@ -28,8 +28,8 @@
 #include <utility>
 #include <vector>
 
-#include "sdk/host/helper.hpp"
-#include "sdk/host/instance.hpp"
+#include "lib/host/helper.hpp"
+#include "lib/host/instance.hpp"
 #include "tests/fakes/plugins/behaviour.h"
 #include "tests/fakes/plugins/crashes.h"
 

@@ -1,4 +1,4 @@
-# Small well-behaved and misbehaving drivers for the tests of sdk/host and daemon/drivers.
+# Small well-behaved and misbehaving drivers for the tests of lib/host and daemon/drivers.
 #
 # Each uses the SDK's version script, but may deliberately lack something, so not all use the strict
 # linking of skep_add_plugin (-z defs).

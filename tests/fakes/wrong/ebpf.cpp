@@ -1,5 +1,5 @@
 // lb-ebpf with one mistake, for the kit's traffic cases. The texts that it misreads are those of
-// the kit's testbeds (sdk/conformance/lb/testbed.cpp).
+// the kit's testbeds (lib/conformance/lb/testbed.cpp).
 // SPDX-License-Identifier: Apache-2.0
 #include <set>
 

@@ -6,11 +6,11 @@ set(SKEP_PLUGIN_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/built)
 
 set(next ${CMAKE_CURRENT_BINARY_DIR}/next)
 file(GLOB headers CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/sdk/include/skep/*.h
-  ${CMAKE_SOURCE_DIR}/sdk/include/skep/*/* ${CMAKE_SOURCE_DIR}/sdk/schema/*.py)
+  ${CMAKE_SOURCE_DIR}/sdk/include/skep/*/* ${CMAKE_SOURCE_DIR}/lib/schema/*.py)
 set(next_sources ${next}/host/instance.cpp)
 add_custom_command(OUTPUT ${next_sources} ${next}/include/skep/abi.h ${next}/include/skep/catalog.inc
   COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/next_minor.py ${CMAKE_SOURCE_DIR} ${next}
-  DEPENDS next_minor.py ${headers} ${CMAKE_SOURCE_DIR}/sdk/host/instance.cpp
+  DEPENDS next_minor.py ${headers} ${CMAKE_SOURCE_DIR}/lib/host/instance.cpp
   VERBATIM)
 add_custom_target(skep_next_minor DEPENDS ${next_sources} ${next}/include/skep/abi.h)
 
@@ -43,7 +43,7 @@ endforeach()
 
 # The next host and its helper: the current sources with the next headers. They share no object
 # files with the current host.
-set(room ${CMAKE_SOURCE_DIR}/sdk/host)
+set(room ${CMAKE_SOURCE_DIR}/lib/host)
 function(next_sources_of target result)
   get_target_property(sources ${target} SOURCES)
   set(all)
@@ -74,7 +74,7 @@ skep_warnings(skep-next-plugin-host)
 function(pairing_test name minor library program)
   skep_suite(${name} pairing_test.cpp LINK ${library} NEEDS ${program} ${plugins}
     DEFINE SKEP_TEST_HOST_MINOR=${minor} SKEP_TEST_PLUGINS="${SKEP_PLUGIN_OUTPUT_DIRECTORY}"
-    SKEP_TEST_RELEASED="${CMAKE_SOURCE_DIR}/sdk/abi/released"
+    SKEP_TEST_RELEASED="${CMAKE_SOURCE_DIR}/lib/abi/released"
     SKEP_TEST_PLUGIN_HOST="$<TARGET_FILE:${program}>")
 endfunction()
 pairing_test(abi_pairing_old_test 0 skep_plugin_host_lib skep-plugin-host)
@@ -92,6 +92,6 @@ skep_suite(abi_daemon_test daemon_test.cpp
   NEEDS skep-plugin-host ${plugins}
   TEST abi.daemon)
 
-# The examples' code is that of their release (sdk/abi/api.py). Built with the current headers, they must still load.
+# The examples' code is that of their release (lib/abi/api.py). Built with the current headers, they must still load.
 add_test(NAME abi.examples_load COMMAND skep-plugin-test --filter generic.tables.*
   $<TARGET_FILE:lb-null> $<TARGET_FILE:net-ip> $<TARGET_FILE:volume-dir> $<TARGET_FILE:volume-dir-c>)

@@ -10,7 +10,7 @@
 #include <string>
 
 #include "daemon/drivers/plugin.hpp"
-#include "sdk/host/catalog.hpp"
+#include "lib/host/catalog.hpp"
 #include "tests/unit/drivers/open_plugin.hpp"
 #include "tests/unit/drivers/run.hpp"
 

@@ -51,10 +51,10 @@ def main():
          (r"^\} skep_base_1;$", ADDED_SLOT + "} skep_base_1;"))
     edit(os.path.join(include, "skep", "volume.h"),
          (r"^\} skep_volume_1;$", ADDED_SLOT + "} skep_volume_1;"))
-    subprocess.run([sys.executable, "-B", os.path.join(root, "sdk/schema/generate.py"), include, output], check=True)
+    subprocess.run([sys.executable, "-B", os.path.join(root, "lib/schema/generate.py"), include, output], check=True)
 
     os.makedirs(host)
-    shutil.copy(os.path.join(root, "sdk", "host", "instance.cpp"), host)
+    shutil.copy(os.path.join(root, "lib", "host", "instance.cpp"), host)
     edit(os.path.join(host, "instance.cpp"),
          (r"^HostSide::HostSide\(", NUMBER + "HostSide::HostSide("),
          (r"&deadline_ms\};$", "&deadline_ms, &added_function};"))

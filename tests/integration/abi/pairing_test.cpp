@@ -16,8 +16,8 @@
 #include <nlohmann/json.hpp>
 #include <string>
 
-#include "sdk/host/helper.hpp"
-#include "sdk/host/instance.hpp"
+#include "lib/host/helper.hpp"
+#include "lib/host/instance.hpp"
 #include "tests/unit/plugin_host/helper_driver.hpp"
 #include "tests/unit/plugin_host/listener.hpp"
 #include "tests/unit/skip.hpp"

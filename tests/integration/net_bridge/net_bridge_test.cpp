@@ -28,8 +28,8 @@
 
 #include "daemon/drivers/network_driver.hpp"
 #include "daemon/drivers/plugin.hpp"
+#include "lib/schema/documents.hpp"
 #include "sdk/net/nftables.hpp"
-#include "sdk/schema/documents.hpp"
 #include "tests/integration/net_bridge/namespaces.hpp"
 #include "tests/unit/drivers/open_plugin.hpp"
 #include "tests/unit/runner.hpp"

@@ -19,8 +19,8 @@
 #include <set>
 #include <thread>
 
-#include "sdk/conformance/driver.hpp"
-#include "sdk/conformance/namespaces.hpp"
+#include "lib/conformance/driver.hpp"
+#include "lib/conformance/namespaces.hpp"
 #include "sdk/os/descriptor.hpp"
 
 namespace skep::conformance {

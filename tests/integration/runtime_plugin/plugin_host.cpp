@@ -10,7 +10,7 @@
 #include <cstring>
 #include <stdexcept>
 
-#include "sdk/host/catalog.hpp"
+#include "lib/host/catalog.hpp"
 
 namespace skep::test {
 

@@ -2,7 +2,7 @@
 // calls or streams. It relies on the ABI's rules: completing an operation twice terminates the
 // program.
 //
-// Every reply, item and successful request is validated against the published schemas (sdk/schema).
+// Every reply, item and successful request is validated against the published schemas (lib/schema).
 // A mismatch fails the test in finish().
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -17,7 +17,7 @@
 #include <string_view>
 #include <vector>
 
-#include "sdk/schema/documents.hpp"
+#include "lib/schema/documents.hpp"
 #include "skep/runtime.h"
 
 namespace skep::test {

@@ -15,10 +15,10 @@
 #include <iterator>
 #include <sstream>
 
-#include "sdk/conformance/case.hpp"
-#include "sdk/conformance/child.hpp"
-#include "sdk/conformance/kit.hpp"
-#include "sdk/conformance/network/probe.hpp"
+#include "lib/conformance/case.hpp"
+#include "lib/conformance/child.hpp"
+#include "lib/conformance/kit.hpp"
+#include "lib/conformance/network/probe.hpp"
 #include "tests/unit/skip.hpp"
 #include "tests/unit/temporary_folder.hpp"
 

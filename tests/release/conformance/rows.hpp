@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "sdk/conformance/kit.hpp"
+#include "lib/conformance/kit.hpp"
 
 namespace skep::conformance::test {
 

@@ -15,8 +15,8 @@
 #include <sstream>
 #include <string>
 
-#include "sdk/conformance/case.hpp"
-#include "sdk/conformance/kit.hpp"
+#include "lib/conformance/case.hpp"
+#include "lib/conformance/kit.hpp"
 #include "tests/release/conformance/rows.hpp"
 #include "tests/unit/skip.hpp"
 #include "tests/unit/temporary_folder.hpp"

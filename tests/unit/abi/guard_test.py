@@ -19,7 +19,7 @@ import tempfile
 import unittest
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)))))
-ABI = os.path.join(ROOT, "sdk", "abi")
+ABI = os.path.join(ROOT, "lib", "abi")
 sys.dont_write_bytecode = True
 sys.path.insert(0, ABI)
 import check
@@ -123,7 +123,7 @@ API_BREAKS = [
     ("cpp/base.hpp", LAST_METHOD, "  virtual void shutdown(int how) {}\n", "virtual void shutdown()"),
     ("cpp/base.hpp", LAST_METHOD, LAST_METHOD + "  virtual void later() = 0;\n", "optional: sdk::BaseDriver"),
     ("c/driver.h", "void skep_log(", "void skep_print(", "skep_log"),
-    ("../../conformance/command_line.cpp", '"--junit"', '"--report"', "--junit"),
+    ("../../../lib/conformance/command_line.cpp", '"--junit"', '"--report"', "--junit"),
     ("../../examples/volume-dir/driver.cpp", "require_file_name", "renamed", "examples/volume-dir/driver.cpp"),
 ]
 API_ADDITIONS = [
@@ -152,9 +152,9 @@ def opinions(include, locks=ABI):
 def changed_sdk(edits):
     """A copy of the SDK's folder, with edits of files that are named from include/skep."""
     with tempfile.TemporaryDirectory() as folder:
-        sdk = pathlib.Path(folder)
-        for part in ("include", "cmake", "conformance", "examples"):
-            shutil.copytree(check.SDK / part, sdk / part, copy_function=os.symlink)
+        sdk = pathlib.Path(folder, "sdk")
+        for part in ("sdk/include", "sdk/cmake", "sdk/examples", "lib/conformance"):
+            shutil.copytree(check.SDK.parent / part, sdk.parent / part, copy_function=os.symlink)
         for name, text, replacement in edits:
             path = sdk / "include/skep" / name
             content = path.read_text("utf-8")

@@ -14,7 +14,7 @@ skep_suite(containerd_test rpc_test.cpp populate_test.cpp registry_hosts_test.cp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/sweep.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/text.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/user.cpp
-  ${CMAKE_SOURCE_DIR}/sdk/archive/sandbox.cpp
+  ${CMAKE_SOURCE_DIR}/lib/archive/sandbox.cpp
   LINK skep_os skep_model skep::sdk skep_containerd_messages ${SKEP_GRPC} Threads::Threads
   DEFINE SKEP_TEST_ARCHIVE="$<TARGET_FILE:skep-archive>"
   NEEDS skep-archive)

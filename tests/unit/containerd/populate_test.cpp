@@ -30,8 +30,8 @@
 #include <thread>
 #include <vector>
 
+#include "lib/archive/sandbox.hpp"
 #include "runtime-containerd/populate_record.hpp"
-#include "sdk/archive/sandbox.hpp"
 #include "tests/unit/skip.hpp"
 #include "tests/unit/temporary_folder.hpp"
 

@@ -1,6 +1,6 @@
 // Tests the checks that run before any plugin code, and their error messages.
 // SPDX-License-Identifier: Apache-2.0
-#include "sdk/host/note.hpp"
+#include "lib/host/note.hpp"
 
 #include <fcntl.h>
 #include <sys/mman.h>

@@ -14,8 +14,8 @@
 #include <string>
 #include <thread>
 
-#include "sdk/host/spawner.hpp"
-#include "sdk/host/wire.hpp"
+#include "lib/host/spawner.hpp"
+#include "lib/host/wire.hpp"
 #include "sdk/os/process.hpp"
 #include "tests/unit/plugin_host/helper_driver.hpp"
 

@@ -14,7 +14,7 @@
 #include <string_view>
 #include <vector>
 
-#include "sdk/host/helper.hpp"
+#include "lib/host/helper.hpp"
 #include "tests/fakes/plugins/behaviour.h"
 #include "tests/fakes/plugins/crashes.h"
 #include "tests/unit/plugin_host/listener.hpp"

@@ -1,6 +1,6 @@
 // Tests a well-behaved out-of-process driver: calls, ordering, streams, limits and shutdown.
 // SPDX-License-Identifier: Apache-2.0
-#include "sdk/host/helper.hpp"
+#include "lib/host/helper.hpp"
 
 #include <sys/stat.h>
 
@@ -11,7 +11,7 @@
 #include <fstream>
 #include <set>
 
-#include "sdk/host/spawner.hpp"
+#include "lib/host/spawner.hpp"
 #include "sdk/os/files.hpp"
 #include "tests/unit/plugin_host/helper_driver.hpp"
 #include "tests/unit/runner.hpp"

@@ -1,6 +1,6 @@
 // Tests an in-process library: refusals, call completion, and the handling of driver output.
 // SPDX-License-Identifier: Apache-2.0
-#include "sdk/host/instance.hpp"
+#include "lib/host/instance.hpp"
 
 #include <catch2/catch.hpp>
 #include <cstddef>

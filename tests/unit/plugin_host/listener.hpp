@@ -13,8 +13,8 @@
 #include <string_view>
 #include <vector>
 
-#include "sdk/host/instance.hpp"
-#include "sdk/host/note.hpp"
+#include "lib/host/instance.hpp"
+#include "lib/host/note.hpp"
 
 namespace skep::test {
 

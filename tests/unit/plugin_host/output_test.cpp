@@ -1,6 +1,6 @@
 // Tests the helper's output with concurrent writers and a slow host.
 // SPDX-License-Identifier: Apache-2.0
-#include "sdk/host/process/output.hpp"
+#include "lib/host/process/output.hpp"
 
 #include <poll.h>
 #include <sys/socket.h>
@@ -15,7 +15,7 @@
 #include <thread>
 #include <vector>
 
-#include "sdk/host/process/link.hpp"
+#include "lib/host/process/link.hpp"
 
 namespace {
 

@@ -8,7 +8,7 @@
 #include <string>
 #include <string_view>
 
-#include "sdk/host/note.hpp"
+#include "lib/host/note.hpp"
 #include "sdk/os/files.hpp"
 
 namespace {
@@ -55,7 +55,7 @@ Words listed() {
 }  // namespace
 
 TEST_CASE("every refusal begins with a listed code word, and each one is used") {
-  Words told = code_words_in("sdk/host");
+  Words told = code_words_in("lib/host");
   told.merge(code_words_in("daemon/drivers"));
   CHECK(told == listed());
 }

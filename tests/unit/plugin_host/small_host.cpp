@@ -9,7 +9,7 @@
 #include <memory>
 #include <string>
 
-#include "sdk/host/helper.hpp"
+#include "lib/host/helper.hpp"
 #include "tests/fakes/plugins/crashes.h"
 
 namespace {

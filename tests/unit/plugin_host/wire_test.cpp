@@ -1,11 +1,11 @@
 // Tests frames split anywhere, malformed frames and invalid text.
 // SPDX-License-Identifier: Apache-2.0
-#include "sdk/host/wire.hpp"
+#include "lib/host/wire.hpp"
 
 #include <catch2/catch.hpp>
 #include <cstring>
 
-#include "sdk/host/utf8.hpp"
+#include "lib/host/utf8.hpp"
 
 namespace {
 

@@ -1,6 +1,6 @@
 // Tests the pool of threads that in-process drivers are called on.
 // SPDX-License-Identifier: Apache-2.0
-#include "sdk/host/worker_pool.hpp"
+#include "lib/host/worker_pool.hpp"
 
 #include <catch2/catch.hpp>
 #include <future>

@@ -1,13 +1,13 @@
 // Tests that the schemas (documents) and the catalog (tables) describe the same operations.
 // SPDX-License-Identifier: Apache-2.0
-#include "sdk/host/catalog.hpp"
+#include "lib/host/catalog.hpp"
 
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>
 #include <string>
 #include <vector>
 
-#include "sdk/schema/schemas.hpp"
+#include "lib/schema/schemas.hpp"
 
 namespace {
 

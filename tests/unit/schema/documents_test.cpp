@@ -1,11 +1,11 @@
 // Tests schema validation and its error messages.
 // SPDX-License-Identifier: Apache-2.0
-#include "sdk/schema/documents.hpp"
+#include "lib/schema/documents.hpp"
 
 #include <catch2/catch.hpp>
 #include <string>
 
-#include "sdk/schema/json_schema.hpp"
+#include "lib/schema/json_schema.hpp"
 
 #include "tests/unit/schema/recording.hpp"
 

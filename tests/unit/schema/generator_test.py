@@ -12,7 +12,7 @@ import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.dont_write_bytecode = True
-sys.path[:0] = [str(ROOT / "sdk/schema"), str(ROOT / "daemon/drivers")]
+sys.path[:0] = [str(ROOT / "lib/schema"), str(ROOT / "daemon/drivers")]
 import generate
 import generate_clients
 

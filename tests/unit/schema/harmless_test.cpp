@@ -1,11 +1,11 @@
 // Tests schemas and documents that would crash or hang a validator.
 // SPDX-License-Identifier: Apache-2.0
-#include "sdk/schema/harmless.hpp"
+#include "lib/schema/harmless.hpp"
 
 #include <catch2/catch.hpp>
 #include <string>
 
-#include "sdk/schema/json_schema.hpp"
+#include "lib/schema/json_schema.hpp"
 
 using Catch::Contains;
 using skep::schema::JsonSchema;

@@ -16,8 +16,8 @@
 #include <vector>
 
 #include "daemon/drivers/plugin.hpp"
-#include "sdk/host/catalog.hpp"
-#include "sdk/schema/documents.hpp"
+#include "lib/host/catalog.hpp"
+#include "lib/schema/documents.hpp"
 #include "tests/unit/drivers/open_plugin.hpp"
 #include "tests/unit/drivers/run.hpp"
 #include "tests/unit/schema/replies.hpp"

@@ -1,6 +1,6 @@
 // Tests that the schema files are complete, described, and the same in the program as on disk.
 // SPDX-License-Identifier: Apache-2.0
-#include "sdk/schema/schemas.hpp"
+#include "lib/schema/schemas.hpp"
 #include "sdk/os/files.hpp"
 
 #include <catch2/catch.hpp>

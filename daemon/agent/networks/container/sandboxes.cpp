@@ -10,8 +10,8 @@
 #include "daemon/base/clock.hpp"
 #include "daemon/base/folders.hpp"
 #include "daemon/base/log.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/backoff.hpp"
-#include "sdk/os/fail.hpp"
 #include "sdk/os/files.hpp"
 
 namespace skep::agent {

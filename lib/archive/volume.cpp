@@ -1,0 +1,385 @@
+// The actions of skep-archive that serve skepd (protocol.hpp): measuring, packing and replacing a
+// volume's files.
+//
+// A copy is verified by a digest: the sum of one hash per directory entry. So it depends neither on
+// the order in a folder nor on where a file has holes, which both differ between file systems. It
+// detects accidental damage, not forgery.
+// SPDX-License-Identifier: Apache-2.0
+#include <fcntl.h>
+#include <sys/socket.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+#include <xxhash.h>
+#include <zstd.h>
+
+#include <algorithm>
+#include <clocale>
+#include <cstdio>
+#include <memory>
+#include <string>
+#include <string_view>
+
+#include "lib/archive/copy.hpp"
+#include "lib/archive/protocol.hpp"
+#include "lib/archive/staging.hpp"
+
+namespace skep::archiver {
+namespace {
+
+// --- the streams
+//
+// The messages of protocol.hpp, and the zstd stream that they carry.
+//
+// libarchive's own zstd filter isn't used. It writes no checksum, and stops reading at the tar's
+// end, before the checksum. So damage would go unnoticed.
+//
+// A stream ends with the digest of its files, in a skippable frame, which other programs ignore.
+// All calls block. One thread.
+// Compression has its own threads, so it overlaps with reading the disk and with sending.
+
+// Compresses a stream with zstd, and sends it to skepd in `data` messages.
+class Compressor {
+ public:
+  Compressor();
+  Status write(std::string_view bytes) { return compress(bytes, ZSTD_e_continue); }
+  // Ends the zstd stream, and appends `digest`, the checksum of the volume's files. Without this
+  // call, every reader sees a truncated stream.
+  Status finish(uint64_t digest);
+
+ private:
+  Status compress(std::string_view bytes, ZSTD_EndDirective step);
+
+  std::unique_ptr<ZSTD_CCtx, decltype(&ZSTD_freeCCtx)> zstd_{ZSTD_createCCtx(), &ZSTD_freeCCtx};
+  std::string output_ = std::string(kPieceBytes, '\0');
+};
+
+// Receives `data` messages from skepd, and decompresses the zstd stream in them.
+class Decompressor {
+ public:
+  // The next bytes, valid until the next call; none at the end. Errors: invalid for a bad stream.
+  Result<std::string_view> read();
+  // Whether the stream's last frame holds `digest`. Requires: read() has reached the end.
+  bool ends_with_digest(uint64_t digest) const;
+
+ private:
+  std::unique_ptr<ZSTD_DCtx, decltype(&ZSTD_freeDCtx)> zstd_{ZSTD_createDCtx(), &ZSTD_freeDCtx};
+  std::string input_;
+  ZSTD_inBuffer unread_{};  // of input_
+  std::string output_ = std::string(ZSTD_DStreamOutSize(), '\0');
+  std::string tail_;  // the last bytes received
+  bool frame_ended_ = false;
+};
+
+// The error for a stream, or the tar in it, that ends too early.
+tl::unexpected<Error> truncated() {
+  return fail(ErrorKind::invalid, "the archive is truncated");
+}
+
+// The fastest zstd level, because the volume's tasks wait during a copy. At the default of 3,
+// compression is half the work of moving a volume.
+constexpr int kLevel = 1;
+constexpr int kThreads = 2;
+constexpr int kJobBytes = 1 << 20;  // zstd buffers about ten jobs, by default of 8 MB each
+constexpr size_t kDigestFrameBytes = 16;
+
+// Encodes `digest` as a zstd skippable frame: magic number, length and digest, all little-endian.
+std::string digest_frame(uint64_t digest) {
+  std::string frame("\x5b\x2a\x4d\x18\x08\0\0\0", 8);
+  for (; frame.size() < kDigestFrameBytes; digest >>= 8) frame += static_cast<char>(digest);
+  return frame;
+}
+
+// Repeats `call`, which is send() or recv(), until all bytes have passed.
+template <class Call, class Byte>
+Status pass_all(Call call, Byte* bytes, size_t size) {
+  for (size_t done = 0; done < size;) {
+    const ssize_t count = call(STDIN_FILENO, bytes + done, size - done, MSG_NOSIGNAL);
+    if (count <= 0) return fail(ErrorKind::cancelled, "skepd has gone");
+    done += static_cast<size_t>(count);
+  }
+  return {};
+}
+
+// Sends one message to skepd. Fails with `cancelled` if skepd has gone.
+Status send_message(Head head, std::string_view payload = {}) {
+  head.size = static_cast<uint32_t>(std::min<size_t>(payload.size(), kPayloadBytesMax));
+  SKEP_TRY(pass_all(&send, reinterpret_cast<const char*>(&head), sizeof head));
+  return pass_all(&send, payload.data(), head.size);
+}
+
+Result<std::string> receive_message(Kind wanted) {
+  Head head;
+  SKEP_TRY(pass_all(&recv, reinterpret_cast<char*>(&head), sizeof head));
+  SKEP_ASSERT(head.kind == wanted, "skepd follows the protocol");
+  std::string payload(head.size, '\0');
+  SKEP_TRY(pass_all(&recv, payload.data(), payload.size()));
+  return payload;
+}
+
+Compressor::Compressor() {
+  ZSTD_CCtx_setParameter(zstd_.get(), ZSTD_c_compressionLevel, kLevel);
+  ZSTD_CCtx_setParameter(zstd_.get(), ZSTD_c_checksumFlag, 1);
+  // A zstd built without threads refuses these two settings, and is then only slower.
+  ZSTD_CCtx_setParameter(zstd_.get(), ZSTD_c_nbWorkers, kThreads);
+  ZSTD_CCtx_setParameter(zstd_.get(), ZSTD_c_jobSize, kJobBytes);
+}
+
+Status Compressor::compress(std::string_view bytes, ZSTD_EndDirective step) {
+  ZSTD_inBuffer in{bytes.data(), bytes.size(), 0};
+  while (true) {
+    ZSTD_outBuffer out{output_.data(), output_.size(), 0};
+    const size_t left = ZSTD_compressStream2(zstd_.get(), &out, &in, step);
+    if (ZSTD_isError(left)) return fail(ErrorKind::internal, ZSTD_getErrorName(left));
+    if (out.pos > 0) SKEP_TRY(send_message({Kind::data}, {output_.data(), out.pos}));
+    if (step == ZSTD_e_end ? left == 0 : in.pos == in.size) return {};
+  }
+}
+
+Status Compressor::finish(uint64_t digest) {
+  SKEP_TRY(compress({}, ZSTD_e_end));
+  return send_message({Kind::data}, digest_frame(digest));
+}
+
+Result<std::string_view> Decompressor::read() {
+  ZSTD_outBuffer out{output_.data(), output_.size(), 0};
+  while (out.pos == 0) {
+    // Fetch more input when zstd has consumed all of it. If the input ends here, zstd holds back no
+    // output: it consumes a frame's last byte only after it has returned all of that frame's
+    // output.
+    if (unread_.pos == unread_.size) {
+      SKEP_TRY_ASSIGN(input_, receive_message(Kind::data));
+      if (input_.empty() && !frame_ended_) return truncated();
+      if (input_.empty()) break;
+      unread_ = {input_.data(), input_.size(), 0};
+      tail_.append(input_, input_.size() - std::min(input_.size(), kDigestFrameBytes));
+      tail_.erase(0, tail_.size() - std::min(tail_.size(), kDigestFrameBytes));
+    }
+    const size_t left = ZSTD_decompressStream(zstd_.get(), &out, &unread_);
+    if (ZSTD_isError(left)) {
+      return fail(ErrorKind::invalid, "the archive is damaged, or isn't compressed with zstd: " +
+                                          std::string(ZSTD_getErrorName(left)));
+    }
+    frame_ended_ = left == 0;
+  }
+  return std::string_view(output_.data(), out.pos);
+}
+
+bool Decompressor::ends_with_digest(uint64_t digest) const {
+  return tail_ == digest_frame(digest);
+}
+
+// --- the actions that skepd requests (protocol.hpp)
+
+// A progress report is sent to skepd each time this many files or chunks have been processed. The
+// reports also show skepd that the volume's storage isn't hung.
+constexpr uint64_t kStepsPerReport = 32;
+
+uint64_t hash(std::string_view bytes, uint64_t seed) {
+  return XXH3_64bits_withSeed(bytes.data(), bytes.size(), seed);
+}
+
+uint64_t hash_of_metadata(const Entry& entry) {
+  const struct stat& about = entry.about;
+  std::string text = entry.name;
+  for (const int64_t number :
+       {int64_t{about.st_mode}, int64_t{about.st_uid}, int64_t{about.st_gid}, about.st_mtime,
+        static_cast<int64_t>(about.st_rdev), S_ISREG(about.st_mode) ? about.st_size : 0}) {
+    text += " " + std::to_string(number);
+  }
+  uint64_t attributes = 0;
+  for (const auto& [name, value] : entry.attributes) {
+    if (name == "security.selinux") continue;  // a node may add its own
+    attributes += hash(value, hash(name, 0));
+  }
+  return hash(text + entry.symlink, attributes);
+}
+
+// Reads all of a volume's files once, and computes a digest of them. Meanwhile sends progress
+// reports and warnings to skepd.
+class Scan {
+ public:
+  Status run(const Tree& volume, ReadOptions options, const Sink& sink) {
+    options.includes = &is_data;
+    options.warn = [](const std::string& text) { return send_message({Kind::warning}, text); };
+    SKEP_TRY(read_tree(volume, volume.root, ".", options,
+                       [&](const Entry& entry) { return add(entry, sink); }));
+    return send_message(progress_);
+  }
+
+  // The digest of all scanned files. Requires: the sink given to run() has read all their content.
+  uint64_t digest() const { return digest_; }
+
+ private:
+  // A file with several hard links. It is remembered until all of them have been visited.
+  struct Linked {
+    uint64_t content = 0;  // its hash
+    nlink_t names_left = 0;
+  };
+
+  Status step() { return ++steps_ % kStepsPerReport == 0 ? send_message(progress_) : Status(); }
+
+  Status add(const Entry& entry, const Sink& sink) {
+    const struct stat& about = entry.about;
+    const uint64_t after = progress_.bytes + static_cast<uint64_t>(about.st_blocks) * S_BLKSIZE;
+    uint64_t content = 0;
+    Entry hashed = entry;
+    if (entry.content) {
+      hashed.content = [&](const PieceSink& take) {
+        return entry.content([&](off_t at, std::string_view piece) -> Status {
+          if (!zeros_.starts_with(piece)) content += hash(piece, static_cast<uint64_t>(at));
+          progress_.bytes += piece.size();
+          SKEP_TRY(step());
+          return take(at, piece);
+        });
+      };
+    }
+    SKEP_TRY(sink(hashed));
+    if (const auto first = linked_.find(entry.hardlink); first != linked_.end()) {
+      content = first->second.content;
+      ++digest_;  // tells a hard link from two equal files
+      if (--first->second.names_left == 0) linked_.erase(first);
+    } else {
+      progress_.bytes = after;
+      ++progress_.files;
+      if (about.st_nlink > 1 && !S_ISDIR(about.st_mode))
+        linked_[entry.name] = {content, about.st_nlink - 1};
+    }
+    digest_ += hash(std::to_string(content), hash_of_metadata(entry));
+    return step();
+  }
+
+  std::map<std::string, Linked> linked_;  // by first name
+  const std::string zeros_ = std::string(kPieceBytes, '\0');
+  Head progress_{Kind::progress};
+  uint64_t steps_ = 0;
+  uint64_t digest_ = 0;
+};
+
+Status pack(const Tree& volume) {
+  Compressor output;
+  Scan scan;
+  SKEP_TRY(write_tar([&](std::string_view bytes) { return output.write(bytes); }, Detail::exact,
+                     [&](const Sink& sink) { return scan.run(volume, {}, sink); }));
+  return output.finish(scan.digest());
+}
+
+// Sends full messages, because each costs skepd two timers, whatever its size.
+Status pack_plain(const Tree& volume) {
+  std::string unsent;
+  const Output output = [&](std::string_view bytes) -> Status {
+    for (unsent += bytes; unsent.size() > kPayloadBytesMax; unsent.erase(0, kPayloadBytesMax))
+      SKEP_TRY(send_message({Kind::data}, std::string_view(unsent).substr(0, kPayloadBytesMax)));
+    return {};
+  };
+  SKEP_TRY(write_tar(output, Detail::exact,
+                     [&](const Sink& sink) { return Scan().run(volume, {}, sink); }));
+  return send_message({Kind::data}, unsent);
+}
+
+Status verify(const Tree& staged, const Decompressor& input) {
+  Scan scan;
+  SKEP_TRY(scan.run(staged, {.uncached = true}, [](const Entry& entry) {
+    if (!entry.content) return Status();
+    return entry.content([](off_t, std::string_view) { return Status(); });
+  }));
+  if (input.ends_with_digest(scan.digest())) return {};
+  return fail(ErrorKind::internal, "the copy on the disk differs from the original");
+}
+
+Status stage_archive(const Tree& staged, const std::string& action) {
+  Decompressor input;
+  std::string plain;
+  const Input next = [&]() -> Result<std::string_view> {
+    if (action != "unpack-plain") return input.read();
+    SKEP_TRY_ASSIGN(plain, receive_message(Kind::data));
+    return std::string_view(plain);
+  };
+  const Input tar = [&]() -> Result<std::string_view> {
+    SKEP_TRY_ASSIGN(const std::string_view piece, next());
+    // libarchive wants more, but the input has ended. Report that ourselves: libarchive would
+    // accept a tar that is cut off between two files.
+    if (piece.empty()) return truncated();
+    return piece;
+  };
+  SKEP_TRY(
+      write_tree(staged, {}, [&](const Sink& sink) { return read_tar(tar, Detail::exact, sink); }));
+  SKEP_TRY(drain(next));  // up to the checksum
+  // Flush the restored files. syncfs() also reports every write error that has occurred on this
+  // file system since `staged.root` was opened.
+  SKEP_TRY(must(syncfs(staged.root.get()), "writing to the disk"));
+  if (action == "verify") SKEP_TRY(verify(staged, input));
+  SKEP_TRY(send_message({Kind::staged}));
+  SKEP_TRY(receive_message(Kind::commit));
+  return {};
+}
+
+Status send_room() {
+  struct statvfs disk {};
+  SKEP_TRY(must(statvfs(".", &disk), "measuring the free space"));
+  Head room{.kind = Kind::room,
+            .bytes = disk.f_bavail * disk.f_frsize,
+            .files = disk.f_files == 0 ? UINT64_MAX : disk.f_favail};  // Btrfs has no limit
+  SKEP_TRY(each_name(Descriptor(open(".", O_DIRECTORY)), ".", [&](const std::string& name) {
+    room.has_data = room.has_data || is_data(name);
+    return Status();
+  }));
+  return send_message(room);
+}
+
+// Gives root's files to `user`, which is UID:GID, unless the volume's folder has another owner. That
+// folder comes last, so an interrupted run is repeated.
+Status hand_over(const Tree& volume, const std::string& user) {
+  uid_t uid = 0;
+  gid_t gid = 0;
+  if (std::sscanf(user.c_str(), "%u:%u", &uid, &gid) != 2)
+    return fail(ErrorKind::invalid, "'" + user + "' isn't UID:GID");
+  struct stat top {};
+  SKEP_TRY(must(fstat(volume.root.get(), &top), "its owner"));
+  if (top.st_uid != 0) return {};
+  const auto give = [&](const std::string& name) -> Status {
+    const Descriptor file = volume.find(name, O_NOFOLLOW);
+    if (!file && errno == ENOENT) return {};  // a container has just removed it
+    return must(file ? fchownat(file.get(), "", uid, gid, AT_EMPTY_PATH) : -1, name);
+  };
+  SKEP_TRY(Scan().run(volume, {Detail::basic}, [&](const Entry& entry) {
+    return entry.about.st_uid == 0 && entry.name != "." ? give(entry.name) : Status();
+  }));
+  return give(".");
+}
+
+Status volume_job(const std::string& action, const std::string& folder, const std::string& id) {
+  std::vector<std::string> interrupted;
+  if (action == "recover") {
+    SKEP_TRY_ASSIGN(interrupted, interrupted_copies(folder));
+    if (interrupted.empty()) return {};  // the usual case, which must work before Linux 5.12 too
+  }
+  // Without this locale, libarchive marks UTF-8 file names as binary. Set it only for packing: when
+  // unpacking with this locale, libarchive would apply Unicode normalisation to the names.
+  if (action.starts_with("pack")) std::setlocale(LC_CTYPE, "C.UTF-8");
+  const bool reads = action == "measure" || action.starts_with("pack");
+  Tree volume;
+  SKEP_TRY_ASSIGN(volume.root, isolate(folder, reads ? Access::read : Access::write));
+  SKEP_TRY(enter_sandbox(volume.root));
+  if (action == "pack") return pack(volume);
+  if (action == "pack-plain") return pack_plain(volume);
+  if (action == "chown") return hand_over(volume, id);
+  if (action == "measure")
+    return Scan().run(volume, {Detail::basic}, [](const Entry&) { return Status(); });
+  for (const std::string& other : interrupted) SKEP_TRY(tidy(other));
+  if (action == "recover") return {};
+  if (action == "tidy") return tidy(id).and_then(&send_room);
+  const Status replaced =
+      replace_files(id, [&](const Tree& staged) { return stage_archive(staged, action); });
+  const Status tidied = tidy(id);
+  return replaced ? tidied : replaced;
+}
+
+}  // namespace
+
+Status serve_daemon(const std::string& action, const std::string& folder, const std::string& id) {
+  const Status done = volume_job(action, folder, id);
+  return done ? send_message({Kind::done})
+              : send_message({Kind::failed, done.error().kind}, done.error().message);
+}
+
+}  // namespace skep::archiver
