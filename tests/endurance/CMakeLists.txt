@@ -33,6 +33,7 @@ skep_isolated_test(runtime_conformance 600 ${Python3_EXECUTABLE}
 
 # The conformance kit over further drivers, and in further modes.
 skep_conformance_test(overlay_conformance network net-vxlan process)
+# On an overloaded machine, the CNI plugin macvlan once needed over 6 s here, and was killed. It wasn't reproduced.
 skep_conformance_test(cni_conformance network net-cni process)
 skep_conformance_test(cni_conformance_in_process network net-cni in-process)
 add_test(NAME integration.lb_ebpf.conformance--in-process COMMAND skep-plugin-test $<TARGET_FILE:lb-ebpf> --in-process)

@@ -3,6 +3,9 @@
 No request may fail. Then one node loses power while requests go to the others. A request may fail only if it was
 connected at that moment. Changes and failures are printed with the same clock.
 
+One run beside a build lost 4 of 121 045 requests during a drain. The short accept queue of the playground's web server
+is the suspected cause, but that wasn't proved.
+
 SPDX-License-Identifier: Apache-2.0
 """
 import resource

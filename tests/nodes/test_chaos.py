@@ -1,5 +1,7 @@
 """Random faults while the users of chaos.py work. `./dev soak managers` has more rounds.
 
+The chaos tests don't slow down with the machine. On a node that they overloaded, skepd took up to 21 s to restart.
+
 SPDX-License-Identifier: Apache-2.0
 """
 import contextlib

@@ -2,6 +2,7 @@
 #
 # The bodies are compiled once. Each fake adds a short C file that names its mistake. The kit's
 # expected findings are in tests/release/conformance, and only those tests build the fakes.
+# Only a few of them were ever run under the sanitizers.
 set_directory_properties(PROPERTIES EXCLUDE_FROM_ALL ON)
 set(SKEP_PLUGIN_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/built)
 

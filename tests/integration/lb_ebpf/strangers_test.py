@@ -234,6 +234,7 @@ class Strangers(unittest.TestCase):
 
     def expect_no_takeover(self, number):
         """A container and a process of its node have the same address. The backend's ACK would tell the sequence numbers."""
+        # On an overloaded machine, vm_ipvs once saw a bare ACK here. It was probably another connection's, but wasn't reproduced.
         port = (self.node.address, 8080)
         with self.near.entered(), socket.socket(type=socket.SOCK_RAW, proto=socket.IPPROTO_TCP) as raw:
             raw.settimeout(10)
