@@ -1,5 +1,5 @@
 # Hardening of all programs and drivers: what Debian's dpkg-buildflags gives with hardening=+all, and the bounds checks
-# of libstdc++. tests/nodes/test_hardening.py reads the result from the binaries.
+# of libstdc++. tests/nodes/security/test_hardening.py reads the result from the binaries.
 add_compile_options(-fstack-protector-strong -Wformat -Werror=format-security)
 add_compile_definitions(_GLIBCXX_ASSERTIONS)
 add_link_options(-Wl,-z,relro,-z,now,-z,noexecstack)

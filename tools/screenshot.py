@@ -1,7 +1,7 @@
 """Takes the README's picture of the page, docs/page.png, from a real playground. Run it with `./dev screenshot`.
 
 With a folder as its argument it pictures every view there instead: on a desktop and a phone, light and dark.
-tests/isolated.sh removes the playground.
+tests/support/isolated.sh removes the playground.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -13,7 +13,7 @@ import sys
 from PIL import Image
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-sys.path.append(str(ROOT / "tests/nodes"))
+sys.path.append(str(ROOT / "tests/support/nodes"))
 from browser import Browser, link  # noqa: E402
 from harness import node1, playground  # noqa: E402
 

@@ -389,7 +389,7 @@ def check_units(paths):
     """A first build compiles a module's files together (cmake/units.cmake), which merges their unnamed namespaces."""
     seen = {}
     for path in paths:
-        if path.endswith(".cpp") and not re.match(r"tests/(?!unit/|integration/|sim/|release/)|sdk/examples/", path):
+        if path.endswith(".cpp") and not re.match(r"tests/(?!unit/|integration/|sim/)|sdk/examples/", path):
             scope = module_of(path), *re.findall(r"^namespace ([\w:]+)", read(path), re.M)[:1]
             for line, name, what in local_names(path):
                 others = seen.setdefault((scope, name), [])

@@ -1,6 +1,6 @@
 // The examples at the end of each command's --help. The man pages and the manual repeat them.
 //
-// They are in one place so that they use the same names throughout. tests/nodes/test_help.py checks
+// They are in one place so that they use the same names throughout. tests/nodes/clients/test_help.py checks
 // that each command has an example, and that the parser accepts it.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/commands.hpp"

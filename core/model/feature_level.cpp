@@ -1,6 +1,6 @@
 // The feature levels that this version knows.
 //
-// The tests of upgrades link tests/fakes/next_level.cpp in place of this file. So it is a library
+// The tests of upgrades link tests/support/fakes/next_level.cpp in place of this file. So it is a library
 // of its own, and both files must define the same names.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/feature_level.hpp"

@@ -1,4 +1,4 @@
-# Alerts for a skep cluster. tests/nodes/test_monitoring.py causes the fault of each.
+# Alerts for a skep cluster. tests/nodes/monitoring/test_monitoring.py causes the fault of each.
 #
 # Figures of the whole cluster come from the leader. Their rules drop `instance`, so that an alert keeps its labels
 # after an election.

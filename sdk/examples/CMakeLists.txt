@@ -4,7 +4,7 @@
 cmake_path(SET SKEP_PLUGIN_OUTPUT_DIRECTORY NORMALIZE ${SKEP_PLUGIN_OUTPUT_DIRECTORY}/../examples)
 set(CMAKE_DIRECTORY_LABELS integration)
 add_subdirectory(volume-dir-c)
-set(CMAKE_DIRECTORY_LABELS endurance)
+set(CMAKE_DIRECTORY_LABELS integration endurance)
 set(SKEP_HEADERS plugin)
 foreach(example lb-null net-ip volume-dir)
   add_subdirectory(${example})

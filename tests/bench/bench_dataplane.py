@@ -17,7 +17,7 @@ The first table has the throughput of one TCP connection, each path beside its b
 A kernel without WireGuard needs wireguard-go, which is then the bottleneck of both.
 
 Where the kernel has IPVS, both balanced paths are also measured with lb-ipvs. `--guest` runs in such a kernel
-(tests/vm). Emulation distorts costs, so its figures compare only with each other, and goals aren't judged. It passes
+(tests/support/vm). Emulation distorts costs, so its figures compare only with each other, and goals aren't judged. It passes
 `--emulated`, which makes fewer connections and also serves for a quick trial.
 SPDX-License-Identifier: Apache-2.0
 """
@@ -29,7 +29,7 @@ import sys
 from statistics import median
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(ROOT / "tests/integration/lb_ebpf"), str(ROOT / "tests/nodes")]
+sys.path[:0] = [str(ROOT / "tests/integration/lb_ebpf"), str(ROOT / "tests/support/nodes")]
 from cluster import CLIENT, VIP, Cluster, Namespace, backends, isolate
 from throughput import hand_made_vxlan, interleaved
 
@@ -158,7 +158,7 @@ def compare_streams():
 
 def main():
     if sys.argv[1:] == ["--guest"]:
-        return subprocess.call([ROOT / "tests/vm/run", "--timeout", "900", sys.executable, "-B", __file__, "--emulated"])
+        return subprocess.call([ROOT / "tests/support/vm/run", "--timeout", "900", sys.executable, "-B", __file__, "--emulated"])
     isolate()
     missed = compare_streams()  # on all processors
     clusters = {name: Cluster(2, ["lb-ipvs" if name in IPVS_PATHS else "lb-ebpf"]) for name in PATHS}

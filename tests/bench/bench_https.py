@@ -16,7 +16,7 @@ from harness import FROM_OUTSIDE, TREE, node1, run
 from measuring import isolate, machine, start_cluster
 from sites import Sites
 
-sys.path.append(str(TREE / "tests/apps"))
+sys.path.append(str(TREE / "tests/support/apps"))
 import images
 
 NGINX = f'server {{ listen 80; access_log off; keepalive_requests 1000000; return 200 "{"x" * 1000}"; }}\n'

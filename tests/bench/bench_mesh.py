@@ -10,4 +10,4 @@ parser.add_argument("--replicas", default="900", help="of each of 999 published 
 parser.add_argument("--balancer", default="lb-ebpf", choices=["lb-ebpf", "lb-ipvs"])
 options = parser.parse_args()
 settings = {"TMPDIR": "/run", "BALANCER": options.balancer, "REPLICAS": options.replicas}
-sys.exit(subprocess.call(["tests/isolated.sh", "out/bin/bench_mesh"], env=os.environ | settings))
+sys.exit(subprocess.call(["tests/support/isolated.sh", "out/bin/bench_mesh"], env=os.environ | settings))

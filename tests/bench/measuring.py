@@ -1,4 +1,4 @@
-"""What the benchmarks add to tests/nodes/harness.py: exact waits, and rows of results.
+"""What the benchmarks add to tests/support/nodes/harness.py: exact waits, and rows of results.
 
 `./dev bench` puts that folder into PYTHONPATH. SKEP_PLAYGROUND_DIR chooses the disk that is measured.
 
@@ -20,10 +20,10 @@ def need_root():
 
 
 def isolate():
-    """Runs the benchmark again inside tests/isolated.sh. Whatever it leaves behind ends with those namespaces."""
+    """Runs the benchmark again inside tests/support/isolated.sh. Whatever it leaves behind ends with those namespaces."""
     need_root()
     if os.getppid() != 1 or "SKEP_PLAYGROUND_DIR" not in os.environ:
-        os.execv(TREE / "tests/isolated.sh", ["isolated.sh", sys.executable, *sys.argv])
+        os.execv(TREE / "tests/support/isolated.sh", ["isolated.sh", sys.executable, *sys.argv])
 
 
 def start_cluster(nodes, *options, managers=1, keep=False):

@@ -44,7 +44,7 @@ skep_fuzzer(template template_fuzz.cpp
   LINK skep_model)
 # The label skep.schedule.
 skep_fuzzer(schedule schedule_fuzz.cpp FILES core/base/schedule.cpp LINK skep_model)
-# Compose files. Give it some to start from: ./dev fuzz compose out/corpus/compose tests/integration/compose_project
+# Compose files. Give it some to start from: ./dev fuzz compose out/corpus/compose tests/nodes/clients/compose_project
 file(GLOB compose_files RELATIVE ${CMAKE_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/compose/*.cpp)
 skep_fuzzer(compose compose_fuzz.cpp FILES ${compose_files} LINK skep_model ${SKEP_YAML})
 # A node's answers to a manager's requests.

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # `skep plugin test` passes its options to the kit's program and returns its exit code, or says that it is missing.
 # SPDX-License-Identifier: Apache-2.0
-source "$(dirname "$0")/lib.sh"
+source "$(dirname "$0")/../support/nodes/lib.sh"
 driver=${SKEP%/*}/../lib/skep/plugins/volume-local.so
 with_code() { "$@" 2>&1 || echo "exit $?"; }
 

@@ -6,7 +6,7 @@
 
 #include "daemon/storage/snapshot_files.hpp"
 #include "daemon/storage/sqlite_log_store.hpp"
-#include "tests/fakes/storage/faulty_disk.hpp"
+#include "tests/support/fakes/storage/faulty_disk.hpp"
 
 namespace skep::sim {
 namespace {

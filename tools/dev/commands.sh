@@ -21,7 +21,7 @@ demo() {
 # program bench_NAME.
 bench() {
   local wrapper=()
-  [[ ${1:-} != --crun ]] || { shift; fetch_crun; wrapper=(tests/isolated.sh tests/with_crun.sh); }
+  [[ ${1:-} != --crun ]] || { shift; fetch_crun; wrapper=(tests/support/isolated.sh tests/support/with_crun.sh); }
   if [[ -z ${1:-} ]]; then
     { find tests/bench -name 'bench_*.py' -printf '%f\n' | sed 's/^bench_//; s/\.py$//'
       find tests/bench -mindepth 2 -name CMakeLists.txt -printf '%h\n' | sed 's|.*/||'; } | sort -u
@@ -37,9 +37,9 @@ bench() {
     ! grep -q compare_with_swarm "tests/bench/bench_$name.py" || fetch_dockerd
     ! grep -q 'import Browser' "tests/bench/bench_$name.py" || install_missing "$browser_packages"
     ! grep -qw wrk "tests/bench/bench_$name.py" || install_missing 'load over HTTPS: wrk'
-    ! grep -q '^import images' "tests/bench/bench_$name.py" || python3 tests/apps/base_layer.py
+    ! grep -q '^import images' "tests/bench/bench_$name.py" || python3 tests/support/apps/base_layer.py
     [[ ! -d tests/bench/$name ]] || build "tests/bench/$name/all"
-    as_root "${wrapper[@]}" env PYTHONPATH=tests/nodes:tests/bench/scale /usr/bin/python3 "tests/bench/bench_$name.py" "$@"
+    as_root "${wrapper[@]}" env PYTHONPATH=tests/support/nodes:tests/bench/scale /usr/bin/python3 "tests/bench/bench_$name.py" "$@"
   elif [[ -d tests/bench/$name ]]; then
     build "bench_$name"
     "out/bin/bench_$name" "$@"
@@ -48,30 +48,27 @@ bench() {
   fi
 }
 
-# A soak test is a simulator with many seeds, a file tests/nodes/soak_NAME.py, which takes the options of
-# tests/nodes/conftest.py, or a script tests/soak/NAME.sh. It prints its random seed, and we print the commit first.
+soak_files() { find tests -name "soak_$1.py" -o -name "soak_$1.sh"; }
+
+# A soak test is a simulator with many seeds, or a file below tests/: soak_NAME.py, which takes the options of
+# tests/nodes/conftest.py, or soak_NAME.sh. It prints its random seed, and we print the commit first.
 soak() {
   local name=${1:-} file=/dev/null command pytest=(/usr/bin/python3 -B -m pytest -s)
   if [[ -z $name ]]; then
-    basename -a cluster managers raft two_writers updates tests/nodes/soak_*.py tests/soak/*.sh |
-      sed 's/^soak_//; s/\..*//' | sort
+    soak_files '*' | xargs basename -a cluster managers raft two_writers updates | sed 's/^soak_//; s/\..*//' | sort
     return
   fi
   shift
   case $name in
     cluster) command=(out/bin/skep_sim_cluster --seeds "${1:-10000}") ;;
     two_writers) command=(out/bin/skep_sim_cluster volumes --seeds "${1:-10000}") ;;
-    release) exec bash tests/soak/release.sh ;;  # it makes its own builds, and needs the network
+    release) exec bash tests/integration/soak_release.sh ;;  # it makes its own builds, and needs the network
     raft) command=(out/bin/skep_sim --seeds "${1:-100000}") ;;
     updates) command=(out/bin/skep_sim_updates --seeds "${1:-100000}") ;;
-    managers) command=("${pytest[@]}" tests/nodes/test_chaos.py -k three_managers --rounds=50 "$@") ;;
+    managers) command=("${pytest[@]}" tests/nodes/cluster/test_chaos.py -k three_managers --rounds=50 "$@") ;;
     *)
-      file=tests/nodes/soak_$name.py
-      command=("${pytest[@]}" "$file" "$@")
-      if [[ ! -f $file ]]; then
-        file=tests/soak/$name.sh
-        command=(bash "$file" "$@")
-      fi
+      file=$(soak_files "$name")
+      if [[ $file == *.py ]]; then command=("${pytest[@]}" "$file" "$@"); else command=(bash "$file" "$@"); fi
       [[ -f $file ]] || die "there is no soak $name; there are: $(soak | tr '\n' ' ')"
       ;;
   esac
@@ -86,9 +83,9 @@ soak() {
     fetch_dockerd
     fetch_firewalls iptables libip4tc2 libip6tc2
   fi
-  ! grep -qE 'tests/apps|^import images|^from failover ' "$file" || python3 tests/apps/base_layer.py
+  ! grep -qE 'tests/support/apps|^import images|^from failover ' "$file" || python3 tests/support/apps/base_layer.py
   say "$name at $(git describe --always --dirty)"
-  as_root tests/isolated.sh "${command[@]}"
+  as_root tests/support/isolated.sh "${command[@]}"
 }
 
 sim() {
@@ -129,7 +126,7 @@ screenshot() {
   install_missing "$run_packages$browser_packages
 a small picture, in the same fonts everywhere: python3-pil fonts-inter fonts-sil-charis fonts-dejavu-core"
   SKEP_PAGE=ON build_programs
-  as_root tests/isolated.sh /usr/bin/python3 -B tools/screenshot.py "$@"
+  as_root tests/support/isolated.sh /usr/bin/python3 -B tools/screenshot.py "$@"
 }
 
 docs() {

@@ -204,7 +204,7 @@ fetch_sshd() {
   ! grep -qs libwtmpdb out/sshd/usr/lib/openssh/sshd-session || install_missing 'the unpacked sshd: libwtmpdb0'
 }
 
-# fetch_firewalls PACKAGE...: for tests/integration/firewalls.sh. Installing them would change this machine's firewall.
+# fetch_firewalls PACKAGE...: for tests/support/nodes/firewalls.sh. Installing them would change this machine's firewall.
 fetch_firewalls() {
   local package
   for package; do
@@ -219,7 +219,7 @@ fetch_peer() {
     echo "dev: can't fetch $2; the test that needs it is skipped" >&2
 }
 
-# For tests/with_crun.sh. Debian 12's crun is too old, so this unpacks Debian 13's with its libraries. If crun were
+# For tests/support/with_crun.sh. Debian 12's crun is too old, so this unpacks Debian 13's with its libraries. If crun were
 # installed instead, no test would use runc.
 fetch_crun() {
   local root=$PWD/out/crun mirror loader
@@ -242,21 +242,21 @@ fetch_node_peer() {
     "$1@$2" >&2 || { rm -rf "out/${1:?}" && echo "dev: can't fetch $1; the test that needs it is skipped" >&2; }
 }
 
-# prepare_machines SYSTEM...: both archives, the .deb and the disks for tests/nodes/machines.py.
+# prepare_machines SYSTEM...: both archives, the .deb and the disks for tests/support/nodes/machines.py.
 prepare_machines() {
   local system
   install_missing 'machines that boot: mmdebstrap qemu-system-x86 qemu-system-arm qemu-utils kmod cpio xz-utils'
   package
   package --arch arm64
-  python3 tests/apps/base_layer.py
-  for system; do as_root tests/nodes/machine_image.sh "$system"; done
+  python3 tests/support/apps/base_layer.py
+  for system; do as_root tests/support/nodes/machine_image.sh "$system"; done
 }
 
 # fetch_kernel_for SCRIPT: does nothing unless the script starts a guest. It may have no network to fetch it itself.
 fetch_kernel_for() {
-  grep -q tests/vm/run "$1" || return 0
+  grep -q tests/support/vm/run "$1" || return 0
   install_missing "$guest_packages"
-  as_root tests/vm/kernel.sh >/dev/null || (($? == 77))  # the script skips
+  as_root tests/support/vm/kernel.sh >/dev/null || (($? == 77))  # the script skips
 }
 
 # Installing docker.io would start a dockerd on this machine.

@@ -1,7 +1,7 @@
 # The three tiers of tests: ./dev test, --all and --release.
 #
-# The folders under tests/ give each test its label, and labels select what runs. Each command ends with a line that
-# counts the tests of all runners, and fails if any test failed.
+# Labels select what runs: that of a test's kind, and that of its tier (tests/README.md). Each command ends with a line
+# that counts the tests of all runners, and fails if any test failed.
 # SPDX-License-Identifier: Apache-2.0
 
 # The timeout for hung tests. Suites that need longer set their own.
@@ -47,7 +47,8 @@ run_tests() {
 
 # usual_tests ALL
 usual_tests() {
-  local all=$1
+  local all=$1 later_tiers='endurance|release'
+  [[ -z $all ]] || later_tiers=release
   later_packages=$node_test_packages${all:+$client_packages$ceph_packages} build
   begin_tests
   fetch_docker_client
@@ -57,7 +58,7 @@ usual_tests() {
   fetch_peer compose docker-compose
   fetch_node_peer typescript 5.9.3 2026-12-01  # Debian 12 has 4.8
   fetch_firewalls iptables libip4tc2 libip6tc2
-  python3 tests/apps/base_layer.py
+  python3 tests/support/apps/base_layer.py
   if [[ $all ]]; then
     compile skep_endurance_programs
     fetch_node_peer testcontainers 11.14.0 2026-12-01  # 12.2 needs Node.js 22
@@ -67,14 +68,14 @@ usual_tests() {
     fetch_builders
     fetch_prometheus
     fetch_peer seaweedfs seaweedfs=4 weed
-    python3 -B tests/apps/wordpress.py
+    python3 -B tests/support/apps/wordpress.py
     install_missing "$browser_packages"
     install_missing "$site_packages"
     install_missing "sanitizers: libclang-rt-$clang-dev llvm-$clang"
     when_idle build_both_sanitized >out/sanitized.log 2>&1 &
   fi
   quick_tests unit out/build 'unit|script|sim|tidy'
-  as_root=as_root run_ctest integration out/build -L "integration|nodes${all:+|endurance}" -j 2
+  as_root=as_root run_ctest integration out/build -L 'integration|nodes' -LE "$later_tiers" -j 2
   [[ $all ]] || return 0
   wait
   sanitized asan address,undefined
@@ -84,11 +85,11 @@ usual_tests() {
 node_tests() {
   install_missing "$node_test_packages$client_packages"
   build_in_units
-  build "${programs[@]}" tests/fakes/{clock,disk,plugins,storage}/all tests/nodes/all
+  build "${programs[@]}" tests/support/fakes/{clock,disk,plugins,storage}/all
   fetch_docker_client
   fetch_sshd
-  python3 tests/apps/base_layer.py
-  as_root env SKEP="$PWD/out/bin/skep" tests/isolated.sh /usr/bin/python3 -B -m pytest tests/nodes "$@"
+  python3 tests/support/apps/base_layer.py
+  as_root env SKEP="$PWD/out/bin/skep" tests/support/isolated.sh /usr/bin/python3 -B -m pytest tests/nodes "$@"
 }
 
 release_tests() {
@@ -96,12 +97,12 @@ release_tests() {
   # Installing it would start a server on this machine.
   fetch_firewalls iptables libip4tc2 libip6tc2
   unpack nfs-kernel-server nfs-server || echo "dev: can't fetch the NFS server; the test that needs it is skipped" >&2
-  build "${programs[@]}" skep-plugin-test tests/release/all
+  build "${programs[@]}" skep-plugin-test skep_release_programs
   fetch_docker_client
   prepare_machines debian12 debian13 packaged
   begin_tests
   when_idle build_with_other_compilers >out/variants.log 2>&1 &
-  as_root=as_root run_ctest release out/build -L 'release|vm' -j 2
+  as_root=as_root run_ctest release out/build -L release -j 2
   wait
   test_with_gcc
   test_on_arm64

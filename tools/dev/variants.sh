@@ -15,7 +15,7 @@ build_with_other_compilers() {
 }
 
 # when_idle COMMAND...: runs a background job on the processor time that the tests leave over. The kernel shares
-# processors between cgroups before it looks at a process's priority, and tests have their own (tests/isolated.sh).
+# processors between cgroups before it looks at a process's priority, and tests have their own (tests/support/isolated.sh).
 # So the job needs an idle cgroup beside theirs.
 when_idle() {
   cgroup=/sys/fs/cgroup
@@ -71,7 +71,7 @@ sanitized() {
   test_timeout_s=900 quick_tests "$name" "out/$name" unit  # the planner's tests need 300 s under asan on a slow machine
   if [[ $name == asan ]]; then
     as_root="as_root env ASAN_OPTIONS=$ASAN_OPTIONS UBSAN_OPTIONS=$UBSAN_OPTIONS" \
-      run_ctest asan-clusters out/asan -R '^(sim_cluster_repeats|integration_walkthrough_docker|endurance_walkthrough_ceph)$'
+      run_ctest asan-clusters out/asan -R '^(sim_cluster_repeats|walkthrough_docker|walkthrough_ceph)$'
   fi
   for report in "$reports"/*; do
     [[ -s $report ]] || continue

@@ -1,7 +1,7 @@
 // The name, value and help text of every metric.
 //
 // The manual's list of metrics is generated from this file. A "Labels:" comment holds for the
-// metrics that follow it in its function. tests/nodes/test_metrics.py compares the list with a
+// metrics that follow it in its function. tests/nodes/monitoring/test_metrics.py compares the list with a
 // real scrape.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/metrics/families.hpp"

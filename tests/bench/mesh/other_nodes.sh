@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Makes two namespaces that answer for all pretended nodes and tasks of main.cpp. Run it below tests/isolated.sh.
+# Makes two namespaces that answer for all pretended nodes and tasks of main.cpp. Run it below tests/support/isolated.sh.
 #
 # `nodes` has every node's address, and the tunnels' sockets. `tasks` has their VXLANs, answers probes, and serves HTTP at
 # every address of the overlay and for every published port (docs/drivers/tunnel.md).

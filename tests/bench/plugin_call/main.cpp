@@ -30,8 +30,8 @@
 
 #include "lib/host/helper.hpp"
 #include "lib/host/instance.hpp"
-#include "tests/fakes/plugins/behaviour.h"
-#include "tests/fakes/plugins/crashes.h"
+#include "tests/support/fakes/plugins/behaviour.h"
+#include "tests/support/fakes/plugins/crashes.h"
 
 namespace {
 

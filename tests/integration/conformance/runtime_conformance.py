@@ -21,9 +21,8 @@ import subprocess
 import sys
 import tempfile
 
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "support/nodes"))
 import registry
-
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "nodes"))
 from harness import eventually, run
 
 SKIPPED = 77

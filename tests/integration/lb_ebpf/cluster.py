@@ -16,6 +16,7 @@ import subprocess
 import sys
 
 HERE = pathlib.Path(__file__).resolve().parent
+sys.path.append(str(HERE.parents[1] / "support/nodes"))  # the tests import packets.py and damage.py from there
 PLUGINS = os.environ.get("SKEP_PLUGINS", HERE.parents[2] / "out/lib/skep/plugins")
 CLIENT = "192.168.50.9"
 VIP = "10.0.1.2"

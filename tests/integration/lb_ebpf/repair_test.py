@@ -3,13 +3,10 @@
 SPDX-License-Identifier: Apache-2.0
 """
 import subprocess
-import sys
 import unittest
 
 from balancing import serve, who
-from cluster import HERE, VIP, Cluster, Namespace, isolate
-
-sys.path.append(str(HERE.parent))
+from cluster import VIP, Cluster, Namespace, isolate
 from damage import KINDS, Victim
 
 

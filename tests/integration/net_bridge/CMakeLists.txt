@@ -4,5 +4,8 @@ skep_suite(net_bridge_test net_bridge_test.cpp out_of_memory_test.cpp namespaces
   DEFINE SKEP_TEST_NET_BRIDGE="$<TARGET_FILE:net-bridge>"
     SKEP_TEST_IPTABLES="${CMAKE_SOURCE_DIR}/out/firewalls/iptables"
     SKEP_TEST_LIBRARIES="/usr/lib/${CMAKE_LIBRARY_ARCHITECTURE}"
-  NEEDS net-bridge)
-skep_endurance_program(net_bridge_test)
+  NEEDS net-bridge
+  TEST integration.net_bridge)
+skep_tier_program(endurance net_bridge_test)
+set_tests_properties(integration.net_bridge PROPERTIES TIMEOUT 300 SKIP_RETURN_CODE 77)
+skep_tier(endurance integration.net_bridge)

@@ -1,6 +1,6 @@
 """net-cni with real and with broken CNI plugins, on two nodes and a client that share a switch.
 
-The cases for ipvlan and VLANs skip themselves on a kernel without those; tests/vm runs them in a guest.
+The cases for ipvlan and VLANs skip themselves on a kernel without those; `./dev test --release` runs them in a guest.
 SPDX-License-Identifier: Apache-2.0
 """
 import json
@@ -12,7 +12,7 @@ import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-sys.path += [str(pathlib.Path(__file__).resolve().parents[2] / one) for one in ("integration/lb_ebpf", "nodes")]
+sys.path += [str(pathlib.Path(__file__).resolve().parents[2] / one) for one in ("integration/lb_ebpf", "support/nodes")]
 from cluster import CLIENT, SKIPPED, Driver, Namespace, isolate, skip
 from harness import eventually
 

@@ -48,7 +48,7 @@ class World {
   int next_ = 0;
 };
 
-// A slow registry on loopback (conformance/registry.py), for as long as the object lives.
+// A slow registry on loopback (support/nodes/registry.py), for as long as the object lives.
 class SlowRegistry {
  public:
   SlowRegistry();

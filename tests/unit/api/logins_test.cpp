@@ -1,4 +1,4 @@
-// Tests the lifetimes and limits of the page's secrets. tests/nodes/test_logins.py has the rest.
+// Tests the lifetimes and limits of the page's secrets. tests/nodes/access/test_logins.py has the rest.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/page/logins.hpp"
 

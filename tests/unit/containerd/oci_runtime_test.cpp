@@ -1,4 +1,4 @@
-// Tests the choice between runc and crun. tests/nodes/test_oci_runtimes.py runs both.
+// Tests the choice between runc and crun. tests/nodes/containers/test_oci_runtimes.py runs both.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/oci_runtime.hpp"
 

@@ -1,4 +1,4 @@
-# The loader and the typed clients, against the fake plugins of tests/fakes/plugins.
+# The loader and the typed clients, against the fake plugins of tests/support/fakes/plugins.
 skep_suite(drivers_test plugin_note_test.cpp plugin_test.cpp driver_set_test.cpp
   supervisor_test.cpp restart_policy_test.cpp plugin_metrics_test.cpp config_view_test.cpp
   plugin_log_test.cpp

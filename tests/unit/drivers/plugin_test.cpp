@@ -12,8 +12,8 @@
 #include <memory>
 #include <vector>
 
-#include "tests/fakes/plugins/behaviour.h"
-#include "tests/fakes/plugins/crashes.h"
+#include "tests/support/fakes/plugins/behaviour.h"
+#include "tests/support/fakes/plugins/crashes.h"
 #include "tests/unit/drivers/open_plugin.hpp"
 #include "tests/unit/drivers/run.hpp"
 

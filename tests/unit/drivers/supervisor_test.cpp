@@ -22,8 +22,8 @@
 #include <vector>
 
 #include "daemon/drivers/plugin.hpp"
-#include "tests/fakes/plugins/crashes.h"
-#include "tests/fakes/plugins/keeper.h"
+#include "tests/support/fakes/plugins/crashes.h"
+#include "tests/support/fakes/plugins/keeper.h"
 #include "tests/unit/drivers/open_plugin.hpp"
 #include "tests/unit/drivers/run.hpp"
 

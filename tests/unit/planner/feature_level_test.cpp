@@ -15,7 +15,8 @@ using skep::test::World;
 namespace {
 
 constexpr FeatureLevel kOld = FeatureLevel::base;
-const FeatureLevel kNew = model::kNewestFeatureLevel;  // invented: tests/fakes/next_level.cpp
+// Invented: see tests/support/fakes/next_level.cpp.
+const FeatureLevel kNew = model::kNewestFeatureLevel;
 
 // Simulates a cluster created by the first release. Node 0 is already a manager.
 void begin_old(World& world) {

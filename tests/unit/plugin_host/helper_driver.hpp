@@ -15,8 +15,8 @@
 #include <vector>
 
 #include "lib/host/helper.hpp"
-#include "tests/fakes/plugins/behaviour.h"
-#include "tests/fakes/plugins/crashes.h"
+#include "tests/support/fakes/plugins/behaviour.h"
+#include "tests/support/fakes/plugins/crashes.h"
 #include "tests/unit/plugin_host/listener.hpp"
 
 namespace skep::test {

@@ -10,7 +10,7 @@
 #include <string>
 
 #include "lib/host/helper.hpp"
-#include "tests/fakes/plugins/crashes.h"
+#include "tests/support/fakes/plugins/crashes.h"
 
 namespace {
 

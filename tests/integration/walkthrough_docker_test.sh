@@ -1,9 +1,0 @@
-#!/usr/bin/env bash
-# The walkthrough, typed with the stock docker command: the machine's own, or Debian's, which `./dev test` unpacks.
-# SPDX-License-Identifier: Apache-2.0
-source "$(dirname "$0")/lib.sh"
-
-program=docker
-command -v docker >/dev/null || skip "there is no docker command"
-command_folder=$(dirname "$(command -v docker)")
-source "$(dirname "$0")/walkthrough_body.sh"

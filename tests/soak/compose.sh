@@ -1,9 +1,0 @@
-#!/usr/bin/env bash
-# `./dev soak compose FOLDER...`: other people's Compose files are read as Compose reads them, and a drained cluster
-# accepts nine in ten. See tests/nodes/compose_files.py.
-# SPDX-License-Identifier: Apache-2.0
-source "$(dirname "$0")/../integration/lib.sh"
-[[ -x $tree/out/compose/bin/docker-compose ]] || skip "\`./dev test\` fetches Compose from conda-forge if micromamba is installed"
-playground_up --nodes 1 >/dev/null
-at 1 node update --availability drain "${SKEP_PLAYGROUND_PREFIX}1" >/dev/null
-python3 "$tree/tests/nodes/compose_files.py" --deploy "$@"

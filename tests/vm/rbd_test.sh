@@ -1,7 +1,0 @@
-#!/usr/bin/env bash
-# volume-rbd with the kernel's client: see rbd_kernel.py.
-# SPDX-License-Identifier: Apache-2.0
-source "$(dirname "$0")/../integration/lib.sh"
-modprobe -a fuse loop
-has_ceph || skip "$no_ceph"
-/usr/bin/python3 -m pytest -c "$tree/tests/nodes/pytest.ini" "$tree/tests/vm/rbd_kernel.py"
