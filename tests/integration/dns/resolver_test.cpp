@@ -356,7 +356,8 @@ TEST_CASE_METHOD(NodeWithTasks, "the resolver outlasts a long stall of the root 
   CHECK(waitpid(server, nullptr, WNOHANG) == 0);
 }
 
-// Finding 9 of the audit. Each query here has 4 000 addresses to choose from.
+// Regression: one container could slow down DNS for its whole node with costly queries.
+// Each query here has 4 000 addresses to choose from.
 // Only an idle machine shows the fault, because a busy one limits the process anyway.
 TEST_CASE_METHOD(NodeWithTasks, "a task with costly queries on many sockets gets half the time") {
   ZoneChange many{.zone = "z", .name = "net"};

@@ -1,5 +1,6 @@
-"""A node routes for its containers, not for its neighbours. Issue 14: a route to a node led to any container's port.
+"""A node routes for its containers, not for its neighbours.
 
+Regression: a machine with a route through a node could reach any port of its containers.
 The client is a neighbour that uses the node as its gateway. The server is behind the node's second interface.
 SPDX-License-Identifier: Apache-2.0
 """

@@ -1,7 +1,15 @@
 """Tests published ports with clients from unusual addresses, and with forged packets.
 
-The numbers are those of the audit's findings and of the cases in issue 26. A packet that must not arrive is followed
-by one that must, on the same way, so no test waits for silence.
+A number in a test's name groups it by what must not go wrong:
+   4  a task begins a flow in another task's name
+   5  a flood evicts a flow, or lets a stranger take it over
+   6  a container passes for a client on the node's loopback
+   7  a forged packet in the tunnel reaches what isn't published
+  12  a neighbour passes for the node
+  18  a client whose address lies in a container's subnet gets no answer
+  21  a client is served wrongly: at an address that is local by a route, with large datagrams or errors, or despite a list
+
+A packet that must not arrive is followed by one that must, on the same way, so no test waits for silence.
 SPDX-License-Identifier: Apache-2.0
 """
 import contextlib

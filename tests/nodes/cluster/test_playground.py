@@ -210,7 +210,7 @@ def test_a_folder_that_a_killed_up_has_begun_is_taken():
 
 
 def test_a_folder_in_which_another_user_could_plant_programs_is_refused(scratch):
-    """Issue 14: root would run them."""
+    """Regression: the playground accepted such a folder, and root would have run the planted programs."""
     run("sh", "-ec", f"install -do {NOBODY} theirs; install -dm 775 group; install -dm 1777 sticky; ln -s . link", cwd=scratch)
     for path, reason in (("theirs", "theirs belongs to another user"), ("theirs/new", "theirs belongs to another user"),
                          ("group/new", "group is writable"), ("sticky", "sticky is writable"),

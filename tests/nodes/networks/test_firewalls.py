@@ -60,7 +60,7 @@ def advice():
 
 @needs_packages(*IPTABLES)
 def test_containers_work_behind_a_firewall_or_net_check_says_what_to_do(new_cluster):
-    """Issue 26: they reached neither the outside nor each other, and `net check` found no difference."""
+    """Regression: containers reached neither the outside nor each other, and `net check` found no difference."""
     new_cluster(1, "--no-cluster")
     firewalls("start_outside")
     start_containers(node1)

@@ -1,4 +1,6 @@
-"""Containers and their exec processes are confined as their service's Privileges say. Issue 14: they had no seccomp filter.
+"""Containers and their exec processes are confined as their service's Privileges say.
+
+Regression: they had no seccomp filter.
 
 SPDX-License-Identifier: Apache-2.0
 """
