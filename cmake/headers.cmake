@@ -64,9 +64,11 @@ endfunction()
 if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   skep_write(empty.cpp "")
   # An upgraded package's headers keep their packaging date, which predates our build. Timestamps alone would trigger no
-  # rebuild, and the compiler rejects a stale precompiled header.
+  # rebuild, and the compiler rejects a stale precompiled header. Only the libstdc++ in use counts: a later command
+  # may install an older one for g++ 12.
+  string(REGEX MATCH "/c\\+\\+/([0-9]+)" folder "${CMAKE_CXX_IMPLICIT_INCLUDE_DIRECTORIES}")
   execute_process(COMMAND dpkg-query -W "-f=// \${Package} \${Version}\n" libc6-dev linux-libc-dev
-    libstdc++-*-dev libboost*-dev libfmt-dev libprotobuf-dev nlohmann-json3-dev catch2
+    libstdc++-${CMAKE_MATCH_1}-dev libboost*-dev libfmt-dev libprotobuf-dev nlohmann-json3-dev catch2
     OUTPUT_VARIABLE packages ERROR_QUIET)
   if(CMAKE_SYSROOT)
     file(MD5 ${CMAKE_SYSROOT}/../unpacked digest)  # the versions that tools/sysroot.sh has unpacked

@@ -24,7 +24,11 @@ build() {
   local step=compile
   mkdir -p out
   if [[ ${SKEP_PAGE:-ON} != OFF && " ${*:-skepd} " == *" skepd "* ]]; then
-    upgrade_headers_for "$page_packages${later_packages:-}"
+    # Some packages are installed while the compiler runs, which is too late for new headers.
+    if ! has_built && [[ -z $(missing_of "$build_packages") && $(missing_of "$page_packages${later_packages:-}") ]]; then
+      as_root apt-get update -qq
+      upgrade_headers
+    fi
     step=compile_with_page
   else
     install_missing "${later_packages:-}"

@@ -2,6 +2,9 @@
 #
 # Libraries and tools are installed from Debian, with the reason printed. A program whose installation would change
 # the machine, such as a firewall or dockerd, is only unpacked into out/.
+#
+# A changed system header makes everything compile again, and an installation may upgrade headers that it doesn't name.
+# So they are brought up to date before the first build, and no later installation may change them.
 # SPDX-License-Identifier: Apache-2.0
 
 # Names that differ between releases. CMakeLists.txt finds the compiler by itself.
@@ -125,20 +128,43 @@ install_missing() {
     type -P sudo >/dev/null || die "installing needs root or sudo; as root: apt-get install ${missing[*]}"
   fi
   as_root apt-get update -qq
+  if has_built; then refuse_new_headers "${missing[@]}"; else upgrade_headers; fi
   install_without_starting "${missing[@]}"
 }
 
-# upgrade_headers_for PACKAGES: installing a program may upgrade headers too, as bpftool does those of the kernel. Under a
-# running compiler that invalidates the precompiled headers. So this makes those upgrades before the build begins.
-upgrade_headers_for() {
-  local missing headers
-  type -P apt-get >/dev/null || return 0  # install_missing explains
-  read -ra missing < <(missing_of "$1" | sed 's/.*: //' | xargs)
-  ((${#missing[@]})) || return 0
-  as_root apt-get update -qq
-  mapfile -t headers < <(apt-get install --simulate --no-install-recommends "${missing[@]}" |
-    awk '$1 == "Inst" && $2 ~ /-dev$/ && $3 ~ /^\[/ { print $2 }')
-  ((${#headers[@]} == 0)) || install_without_starting "${headers[@]}"
+# By default apt also upgrades whatever shares a source with a new package: for bpftool, the kernel's headers.
+apt_install=(apt-get install --no-install-recommends -o APT::Get::Upgrade-By-Source-Package=false)
+
+# Whether a build has used this machine's headers. One that was copied from elsewhere, without its packages, hasn't.
+has_built() { compgen -G 'out/*/build.ninja' >/dev/null && [[ -z $(missing_of "$build_packages") ]]; }
+
+# Prints the packages of headers that a build may use.
+header_packages() {
+  { grep -oE '[^ ]+-dev\b' <<<"$build_packages$unit_test_packages"; echo catch2 "clang-$clang"; } |
+    xargs apt-cache depends --recurse --important | grep -E '^([a-z].*-dev|catch2)$'
+}
+
+# upgraded_headers ARGUMENT...: prints those of them that `apt-get install ARGUMENT...` would upgrade.
+upgraded_headers() {
+  "${apt_install[@]}" --simulate "$@" | awk '$1 == "Inst" && $3 ~ /^\[/ { print $2 }' |
+    { grep -xFf <(header_packages) || true; } | xargs
+}
+
+upgrade_headers() {
+  local headers
+  mapfile -t headers < <(header_packages)
+  read -ra headers < <(upgraded_headers --only-upgrade "${headers[@]}")
+  ((${#headers[@]})) || return 0
+  echo "  upgrading headers, which can't change after the first build: ${headers[*]}" >&2
+  install_without_starting --only-upgrade "${headers[@]}"
+}
+
+# refuse_new_headers PACKAGE...: ends ./dev if they need newer headers, as after an update of Debian.
+refuse_new_headers() {
+  local headers
+  headers=$(upgraded_headers "$@") || die "apt can't install $*"
+  [[ -z $headers ]] || die "these packages need newer headers than the build has used, so everything would be compiled again.
+To accept that, run \`sudo apt-get install --only-upgrade $headers\`, and repeat the command."
 }
 
 # Debian starts the services of containerd, docker-registry and Ceph on installation. The playground runs its own, so a
@@ -155,7 +181,7 @@ install_without_starting() {
   fi
   local status=0
   as_root env DEBIAN_FRONTEND=noninteractive \
-    apt-get install -y -qq --no-install-recommends "$@" </dev/null >&2 || status=$?
+    "${apt_install[@]}" -y -qq "$@" </dev/null >&2 || status=$?
   if [[ $ours ]]; then
     as_root rm -f "$policy"
     trap - EXIT
