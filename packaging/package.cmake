@@ -19,4 +19,4 @@ install(CODE "execute_process(COMMAND_ERROR_IS_FATAL ANY COMMAND ${CMAKE_CURRENT
 # What only the archive has.
 install(PROGRAMS packaging/check packaging/archive/install packaging/archive/uninstall DESTINATION . COMPONENT archive)
 install(FILES packaging/archive/skep-containerd.service DESTINATION lib/systemd/system COMPONENT archive)
-install(FILES packaging/archive/containerd.toml DESTINATION lib/skep COMPONENT archive)
+install(FILES packaging/archive/containerd.toml packaging/archive/link-programs DESTINATION lib/skep COMPONENT archive)

@@ -41,6 +41,12 @@ fs::path log_program_in(const fs::path& folder) {
   return access(beside.c_str(), X_OK) == 0 ? beside : fs::path();
 }
 
+// The link by which the installer of skep's release archive has chosen a program. Empty if there is none.
+fs::path chosen_program(const fs::path& plugin_dir, const char* name) {
+  const fs::path link = plugin_dir.parent_path() / "programs" / name;
+  return link.is_absolute() && access(link.c_str(), X_OK) == 0 ? link : fs::path();
+}
+
 // The default configuration. If the installer of skep's release archive has chosen a containerd or
 // a tini (init program), the configuration uses those.
 Config defaults_for(const fs::path& plugin_dir) {
@@ -49,8 +55,8 @@ Config defaults_for(const fs::path& plugin_dir) {
     config.state = state;
     config.address = config.state / "containerd.sock";
   }
-  const fs::path tini = plugin_dir.parent_path() / "programs/tini-static";
-  if (access(tini.c_str(), X_OK) == 0) config.init_program = tini;
+  const fs::path tini = chosen_program(plugin_dir, "tini-static");
+  if (!tini.empty()) config.init_program = tini;
   return config;
 }
 
@@ -98,6 +104,9 @@ Config Config::parse(const sdk::json& request) {
     throw invalid("config.log_program: " + log_program + " can't be executed");
   }
   config.oci_runtime = choose_oci_runtime(oci_runtime, config.runtime, probe_crun());
+  // The installer's choice of runc must also hold for a containerd that has the machine's PATH.
+  const fs::path runc = chosen_program(request.value("plugin_dir", std::string()), "runc");
+  if (config.oci_runtime.name == "runc") config.oci_runtime.program = runc;
   return config;
 }
 

@@ -2,6 +2,7 @@
 # volume population. Compiled from the driver's sources, because a driver exports only one symbol.
 skep_suite(containerd_test rpc_test.cpp populate_test.cpp registry_hosts_test.cpp seccomp_test.cpp
   oci_runtime_test.cpp orphans_test.cpp user_test.cpp
+  ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/config.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/oci_runtime.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/populate.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/populate_record.cpp

@@ -4,6 +4,9 @@
 
 #include <catch2/catch.hpp>
 
+#include "runtime-containerd/config.hpp"
+#include "tests/unit/temporary_folder.hpp"
+
 namespace skep::containerd {
 namespace {
 
@@ -33,6 +36,23 @@ TEST_CASE("a crun that can't work is passed over, or refused with the reason if 
   check(crun, "mix of cgroup v1 and v2");
   crun.systemd_cgroups = true;
   check(crun, "without SYSTEMD");
+}
+
+// A containerd that skep shares with others would otherwise find the machine's older runc.
+TEST_CASE("the shim is told which runc the archive's installer has chosen") {
+  const testing::TemporaryFolder folder;
+  const auto program_with = [&](const sdk::json& settings) {
+    return Config::parse({{"plugin_dir", folder.file("plugins")},
+                          {"node", "node1"},
+                          {"data_dir", folder.path()},
+                          {"config", settings}})
+        .oci_runtime.program;
+  };
+  CHECK(program_with({{"oci_runtime", "runc"}}).empty());
+  std::filesystem::create_directory(folder.file("programs"));
+  std::filesystem::create_symlink("/bin/true", folder.file("programs/runc"));
+  CHECK(program_with({{"oci_runtime", "runc"}}) == folder.file("programs/runc"));
+  CHECK(program_with({{"runtime", "io.containerd.runsc.v1"}}).empty());
 }
 
 TEST_CASE("another shim keeps its own runtime") {
