@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """proxy_image.py SYSROOT FILE: writes the image of the HTTPS proxy to FILE, as an archive for `docker load`.
 
-SYSROOT is what tools/sysroot.sh has unpacked for the package haproxy, of any architecture. The image has only that
+SYSROOT is what tools/sysroot.sh has unpacked for Debian 13's haproxy, of any architecture. The image has only that
 program and its libraries, with their licences, and their versions where security scanners look for them. The same
 packages give the same image.
 

@@ -22,8 +22,10 @@ fi
 if [[ ! -e $place/installed ]]; then
   rm -rf "$root"
   mkdir -p "$root" "$place/out"
-  mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 'Origin: Debian' | sed -n 1p)
+  "$tree/tools/debian_sources.sh" "$codename" >"$place/sources.list"
+  read -r _ mirror _ <"$place/sources.list"
   debootstrap --variant=minbase --include=ca-certificates,git "$codename" "$root" "$mirror"
+  cp "$place/sources.list" "$root/etc/apt"  # debootstrap leaves out the security updates
   touch "$place/installed"
 fi
 

@@ -7,7 +7,8 @@ package() {
   local architecture=${BASH_REMATCH[2]} native folder=out/build
   install_missing "$packaging_packages"
   native=$(dpkg --print-architecture)
-  if [[ ${architecture:=$native} == "$native" ]]; then
+  fetch_pinned "${architecture:=$native}"  # first, so that an outdated pin wastes no build
+  if [[ $architecture == "$native" ]]; then
     SKEP_PAGE=ON build_programs skep-plugin-test
     make_proxy_image "$architecture" out/lib/skep/plugins
     fetch_sysroot "$architecture"
@@ -19,7 +20,7 @@ package() {
     cmake --build "$folder" --parallel "$(nproc)" --target "${programs[@]}" skep-plugin-test
     make_proxy_image "$architecture" "$folder/plugins"
   fi
-  packaging/pack.py "$folder" "out/sysroot-$architecture" out/package
+  python3 -B packaging/pack.py "$folder" "out/sysroot-$architecture" "out/trixie-$architecture" out/package
 }
 
 # Runs `package` for both architectures so that the result depends only on the commit and on Debian's packages: in a
@@ -53,16 +54,66 @@ building at the same path on every machine: bubblewrap"
   cat out/release/SHA256SUMS
 }
 
-# make_proxy_image ARCH FOLDER: puts the image of the HTTPS proxy, with Debian's current HAProxy, beside the drivers in FOLDER.
+# make_proxy_image ARCH FOLDER: puts the image of the HTTPS proxy, with Debian 13's current HAProxy, beside the drivers in FOLDER.
 make_proxy_image() {
-  tools/sysroot.sh "$1" "out/proxy-$1" haproxy && packaging/proxy_image.py "out/proxy-$1" "$2/proxy-image.tar.gz"
+  local release=trixie
+  [[ $system != *ubuntu* ]] || release=own  # it knows neither Debian's mirrors nor its keys
+  tools/sysroot.sh $release "$1" "out/proxy-$1" haproxy && packaging/proxy_image.py "out/proxy-$1" "$2/proxy-image.tar.gz"
 }
 
-# fetch_sysroot ARCH: the libraries that we link, and the programs that the archive brings along.
+# bundled_packages RELEASE: the packages whose programs the archive takes from that release.
+bundled_packages() { awk -v release="$1" '!/^#/ && $2 == release && !seen[$1]++ { print $1 }' packaging/archive/programs; }
+
+# fetch_sysroot ARCH: the libraries that we link, and the programs that the archive takes from this machine's release.
 fetch_sysroot() {
   say "unpacking the current packages for $1 into out/sysroot-$1"
-  { grep -oE '[^ ]+-dev\b' <<<"$build_packages$unit_test_packages"; grep -o '^[^# ]*' packaging/archive/programs; } |
-    xargs tools/sysroot.sh "$1" "out/sysroot-$1" catch2
+  { grep -oE '[^ ]+-dev\b' <<<"$build_packages$unit_test_packages"; bundled_packages own; } |
+    xargs tools/sysroot.sh own "$1" "out/sysroot-$1" catch2
+}
+
+pins=packaging/archive/pins
+
+# current_pins ARCH: unpacks the archive's programs from Debian 13 into out/trixie-ARCH, and prints their rows for $pins.
+current_pins() {
+  local package about
+  bundled_packages trixie | xargs tools/sysroot.sh trixie "$1" "out/trixie-$1" >&2 || return
+  for package in $(bundled_packages trixie); do
+    about=out/trixie-$1/packages/$package
+    echo "$package $1 $(sed -n 's/^Version: //p' "$about.control") $(<"$about.sha256")"
+  done
+}
+
+# fetch_pinned ARCH: unpacks them, and ends ./dev unless they are the pinned ones (decision 0153).
+fetch_pinned() {
+  local current others
+  current=$(current_pins "$1") || die "can't fetch the archive's programs from Debian 13"
+  others=$(grep -vxFf $pins <<<"$current") || return 0
+  die "Debian 13 offers these packages, which aren't the ones in $pins:
+$others
+If Debian has updated them, run \`./dev pin\` and commit the change. If they are older than the pins, apt's sources lack
+Debian's security updates or are behind. To rebuild an old release, see docs/reference/archive.md#build-it."
+}
+
+# Pins Debian 13's current packages, for both architectures.
+pin() {
+  (($# == 0)) || die "pin takes no arguments"
+  local rows
+  rows=$(grep '^#' $pins && current_pins amd64 && current_pins arm64) || die "can't fetch the archive's programs from Debian 13"
+  diff $pins - <<<"$rows" && say "the pins are current" && return
+  echo "$rows" >$pins
+  say "renewed $pins; Debian's changelogs are in out/trixie-amd64/root/usr/share/doc. Now run ./dev --bundled test"
+}
+
+# From now on, whatever runs as root finds the archive's programs in place of the machine's.
+use_bundled_programs() {
+  local architecture
+  install_missing "$node_test_packages$packaging_packages"
+  architecture=$(dpkg --print-architecture)
+  fetch_pinned "$architecture"
+  fetch_sysroot "$architecture"
+  rm -rf out/bundled
+  packaging/bundle.py "out/sysroot-$architecture" "out/trixie-$architecture" out/bundled
+  root_wrapper=("$PWD/tests/support/with_bundled.sh")
 }
 
 # configure_cross ARCH

@@ -93,8 +93,9 @@ the other compiler, and the guide to drivers, which is followed with both: g++ g
 clean roots of Debian: debootstrap
 "
 
+root_wrapper=()  # see use_bundled_programs
 as_root() {
-  if ((EUID == 0)); then "$@"; else sudo "$@"; fi
+  if ((EUID == 0)); then "${root_wrapper[@]}" "$@"; else sudo "${root_wrapper[@]}" "$@"; fi
 }
 
 # A package also counts as present if its program came from elsewhere, such as Docker's containerd.io, which installing
@@ -248,16 +249,13 @@ fetch_peer() {
 # For tests/support/with_crun.sh. Debian 12's crun is too old, so this unpacks Debian 13's with its libraries. If crun were
 # installed instead, no test would use runc.
 fetch_crun() {
-  local root=$PWD/out/crun mirror loader
-  [[ ! -x $root/path/crun ]] || return 0
-  install_missing "Debian 13's crun: mmdebstrap patchelf"
-  mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 'Label: Debian' | sed -n 1p)
-  as_root rm -rf "$root"
-  as_root unshare --mount mmdebstrap --quiet --variant=extract --include=crun \
-    --aptopt="Acquire::Retries 3; $(apt-config dump | sed -En '/^Acquire::(Check-|https?::Proxy)/p')" trixie "$root" $mirror >&2 &&
-    as_root chown -R "$(id -u)" "$root" && loader=$(echo "$root"/usr/lib/*/ld-linux-*) &&
+  local place=$PWD/out/crun loader
+  local root=$place/root
+  [[ ! -x $place/path/crun ]] || return 0
+  install_missing "Debian 13's crun: patchelf"
+  tools/sysroot.sh trixie "$(dpkg --print-architecture)" "$place" crun >&2 && loader=$(echo "$root"/usr/lib/*/ld-linux-*) &&
     patchelf --set-interpreter "$loader" --force-rpath --set-rpath "${loader%/*}" "$root/usr/bin/crun" &&
-    install -Dt "$root/path" "$root/usr/bin/crun" || echo "dev: can't fetch crun; its tests are skipped" >&2
+    install -Dt "$place/path" "$root/usr/bin/crun" || echo "dev: can't fetch crun; its tests are skipped" >&2
 }
 
 # fetch_node_peer PACKAGE VERSION DATE: the same for a package of npm. Its dependencies are those of DATE. None of their

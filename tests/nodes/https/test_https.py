@@ -20,6 +20,7 @@ def test_one_proxy_serves_the_labelled_services_and_leaves_with_them(node):
         sites.wait_for(f"{name}.test", "/who")
     assert sites.get("one.test", "/who") != sites.get("two.test", "/who")
     assert len(node.tasks(PROXY)) == 1
+    node.docker(f"exec {node.container(PROXY)} haproxy -c -dW -f /run/secrets/haproxy.cfg")  # -dW: a warning fails
     assert curl("-H", "Host: one.test", "-w", "%{http_code} %{redirect_url}", f"{node.address}/a?b") == "308 https://one.test/a?b"
     node.skep("service rm one two")
     node.skep("network rm one two")

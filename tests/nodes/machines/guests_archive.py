@@ -95,6 +95,7 @@ def test_an_upgrade_keeps_containers_and_other_drivers_and_prefers_programs_that
     process = one.inspect(container)["State"]["Pid"]
     one.run("/opt/skep/install")
     assert "containerd" not in patiently(lambda: bundled(one))
+    assert "runc" in bundled(one), "Debian 12's is older"
     assert patiently(lambda: one.exec(container, "cat /www/who")) == curl(f"{one.address}:8080/who")
     assert one.inspect(container)["State"]["Pid"] == process
     patiently(lambda: one.skep("plugin ls"), Matching("other .* ready"))

@@ -2,13 +2,14 @@
 
 SPDX-License-Identifier: Apache-2.0
 """
+import os
 import platform
 import re
 import shutil
 
 import pytest
 
-from harness import Matching, run
+from harness import TREE, Matching, run
 from machines import archive, package
 
 RUNTIMES = Matching(r"^(lib(c|m|resolv|gcc_s|stdc\+\+)|ld-linux-.*)\.so\.\d$")
@@ -26,11 +27,18 @@ def tree(request, tmp_path_factory):
 
 
 @pytest.fixture(scope="module")
-def binaries(tree):
+def all_binaries(tree):
     """What readelf says about each program and library."""
     files = [file for file in tree.rglob("*") if file.is_file() and file.read_bytes().startswith(b"\x7fELF")]
     assert {"skepd", "runc", "macvlan", "net-cni.so", "libssl.so.3"} < {file.name for file in files}
     return {file: run("env", "LC_ALL=C", "readelf", "-WhldV", file) for file in files}
+
+
+@pytest.fixture(scope="module")
+def binaries(tree, all_binaries):
+    """Those that use the machine's glibc."""
+    return {file: about for file, about in all_binaries.items()
+            if file.parent != tree / "lib/trixie" and "interpreter: /opt/skep/" not in about}
 
 
 def fact(tree, name):
@@ -68,17 +76,40 @@ def test_every_library_is_there_and_is_found(tree, binaries):
             assert paths == {"lib": [], "bin": [(kind, "$ORIGIN/../lib")]}.get(file.parent.name, [(kind, "/opt/skep/lib")]), file
 
 
-def test_every_binary_fits_the_processor_and_its_largest_pages(tree, binaries):
+def test_runc_finds_its_loader_and_all_its_libraries_in_the_archive(tree, all_binaries, binaries):
+    about = all_binaries[tree / "lib/skep/bundled/runc"]
+    assert re.findall(r"\(RPATH\).*\[(.*)\]", about) == ["/opt/skep/lib/trixie"]
+    assert os.access(tree / re.search(r"interpreter: /opt/skep/(.*)\]", about)[1], os.X_OK)
+    for file in all_binaries.keys() - binaries.keys():
+        for name in re.findall(r"\(NEEDED\).*\[(.*)\]", all_binaries[file]):
+            assert tree / "lib/trixie" / name in all_binaries, file
+
+
+@pytest.mark.parametrize("name, option", [("runc", "--version"), ("restic", "version")])
+def test_a_pinned_program_starts_and_reports_its_pinned_version(tree, name, option, tmp_path):
+    architecture = fact(tree, "arch")
+    version = re.search(rf"^{name} {architecture} (\S+)", (TREE / "packaging/archive/pins").read_text(), re.M)[1]
+    assert f"lib/skep/bundled/{name}\t{name}\t{version}\t" in (tree / "versions.tsv").read_text()
+    # QEMU looks for each absolute path in this folder first: a machine with the archive, and the builder's glibc.
+    (tmp_path / "opt").mkdir()
+    (tmp_path / "opt/skep").symlink_to(tree)
+    for folder in "lib", "lib64", "usr":
+        (tmp_path / folder).symlink_to(TREE / f"out/sysroot-{architecture}/root" / folder)
+    qemu = {"amd64": "qemu-x86_64", "arm64": "qemu-aarch64"}[architecture]
+    assert re.search(r"[\d.]+", run(qemu, "-L", tmp_path, tree / "lib/skep/bundled" / name, option))[0] == re.match(r"[\d.]+", version)[0]
+
+
+def test_every_binary_fits_the_processor_and_its_largest_pages(tree, all_binaries):
     processor, page = {"amd64": ("X86-64", 4096), "arm64": ("AArch64", 65536)}[fact(tree, "arch")]
-    for file, about in binaries.items():
+    for file, about in all_binaries.items():
         assert about == Matching(f"Machine: .*{processor}"), file
         for offset, address, alignment in re.findall(r"LOAD +(\S+) (\S+) .* (\S+)$", about, re.M):
             assert (int(address, 16) - int(offset, 16)) % page == int(alignment, 16) % page == 0, file
 
 
-def test_every_bundled_file_has_a_version_and_a_licence(tree, binaries):
+def test_every_bundled_file_has_a_version_and_a_licence(tree, all_binaries):
     rows = [line.split("\t") for line in (tree / "versions.tsv").read_text().splitlines() if line[0] not in "#("]
-    assert {tree / row[0] for row in rows} == {file for file in binaries if file.parent.name not in ("bin", "plugins")}
+    assert {tree / row[0] for row in rows} == {file for file in all_binaries if file.parent.name not in ("bin", "plugins")}
     for _, name, version, *_ in rows:
         assert version == Matching(r"^\d") and (tree / "share/licenses" / name).stat().st_size > 0
 
@@ -86,6 +117,7 @@ def test_every_bundled_file_has_a_version_and_a_licence(tree, binaries):
 def test_what_is_inside_other_files_has_a_version_too(tree):
     for row in "(compiled in)\tlibvalijson-dev", "(compiled in)\tlibc6-dev", "(web page)\tpreact", "(proxy image)\thaproxy":
         assert re.search(rf"^{re.escape(row)}\t\d", (tree / "versions.tsv").read_text(), re.M)
+    assert "(proxy image)\thaproxy\t3." in (tree / "versions.tsv").read_text()
     assert (tree / "share/doc/skep/licenses/nlohmann-json3-dev").stat().st_size > 0
 
 
