@@ -115,12 +115,17 @@ foreach(suite ${suites})
 endforeach()
 unset(CMAKE_DIRECTORY_LABELS)
 
-# The project's style rules run as a test, and so does the test of the closing line.
+# The project's style rules run as a test, and so do the tests of its scripts.
 add_test(NAME tidy COMMAND ${Python3_EXECUTABLE} ${CMAKE_SOURCE_DIR}/tools/tidy.py)
-add_test(NAME count_tests COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/unit/count_tests_test.py)
+file(GLOB scripts CONFIGURE_DEPENDS unit/*_test.py)
+foreach(script ${scripts})
+  string(REGEX REPLACE ".*/(.*)_test\\.py$" "\\1" name ${script})
+  add_test(NAME ${name} COMMAND ${Python3_EXECUTABLE} -B ${script})
+  set_tests_properties(${name} PROPERTIES LABELS tidy)
+endforeach()
 # Fails if a generated page of the manual is stale.
 add_test(NAME reference
   COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_SOURCE_DIR}/tools/docs/reference.py $<TARGET_FILE_DIR:skep> --check)
 # Fails if a name or number that 1.x promises is gone.
 add_test(NAME promised_names COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/unit/compatibility/names.py)
-set_tests_properties(tidy count_tests reference promised_names PROPERTIES LABELS tidy)
+set_tests_properties(tidy reference promised_names PROPERTIES LABELS tidy)
