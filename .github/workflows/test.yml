@@ -1,7 +1,7 @@
 # Runs .ci/run for each commit on main.
 #
 # The tests need root on a whole Debian machine, for namespaces, cgroups and containerd, and GitHub hosts none. Register
-# a runner that is thrown away after each job. Pull requests don't start it, since their code would run as root.
+# a runner that is thrown away after each job. Pull requests get pull-request.yml instead, since their code would run as root.
 name: test
 on:
   push:

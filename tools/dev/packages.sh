@@ -266,6 +266,12 @@ fetch_node_peer() {
     "$1@$2" >&2 || { rm -rf "out/${1:?}" && echo "dev: can't fetch $1; the test that needs it is skipped" >&2; }
 }
 
+# What checks the page's types and GitHub's workflows.
+fetch_checkers() {
+  fetch_node_peer typescript 5.9.3 2026-12-01  # Debian 12 has 4.8
+  fetch_peer actionlint actionlint=1.7
+}
+
 # prepare_machines SYSTEM...: both archives, the .deb and the disks for tests/support/nodes/machines.py.
 prepare_machines() {
   local system

@@ -37,10 +37,14 @@ closing_line() { python3 tools/count_tests.py "$results"/*.xml; }
 quick_tests() { run_ctest "${1:-unit}" "${2:-out/build}" -L "${3:-unit|script}" -j "$(nproc)"; }
 
 run_tests() {
-  [[ ${1:-} =~ ^(|--all|--release)$ ]] && (($# <= 1)) || die "test takes either --all or --release"
+  [[ ${1:-} =~ ^(|--all|--release|--no-root)$ ]] && (($# <= 1)) || die "test takes one of --all, --release and --no-root"
   build_in_units
-  [[ ${1:-} ]] || skip_optimiser
-  if [[ ${1:-} == --release ]]; then release_tests; else usual_tests "${1:-}"; fi
+  case ${1:-} in
+    "") skip_optimiser; usual_tests "" ;;
+    --all) usual_tests --all ;;
+    --release) release_tests ;;
+    --no-root) skip_optimiser; tests_without_root ;;
+  esac
   say "building and testing took $((SECONDS / 60)) min $((SECONDS % 60)) s"
   closing_line
 }
@@ -56,7 +60,7 @@ usual_tests() {
   fetch_crun
   fetch_peer traefik traefik=3.7
   fetch_peer compose docker-compose
-  fetch_node_peer typescript 5.9.3 2026-12-01  # Debian 12 has 4.8
+  fetch_checkers
   fetch_firewalls iptables libip4tc2 libip6tc2
   python3 tests/support/apps/base_layer.py
   if [[ $all ]]; then
@@ -80,6 +84,17 @@ usual_tests() {
   wait
   sanitized asan address,undefined
   sanitized tsan thread
+}
+
+# The tests of `./dev test` as an ordinary user, for pull requests. Those that need root count as skipped.
+tests_without_root() {
+  ((EUID != 0)) || die "run this as an ordinary user; it uses sudo only to install packages"
+  later_packages=$node_test_packages build
+  begin_tests
+  fetch_docker_client
+  fetch_checkers
+  quick_tests unit out/build 'unit|script|sim|tidy'
+  run_ctest integration out/build -L 'integration|nodes' -LE 'endurance|release' -j "$(nproc)"
 }
 
 node_tests() {
