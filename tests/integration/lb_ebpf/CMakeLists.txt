@@ -7,8 +7,12 @@ foreach(name forwarding full_tables overlays published_ports repair strangers vi
 endforeach()
 
 # The conformance kit gives each case a network of its own.
-add_test(NAME integration.lb_ebpf.conformance COMMAND skep-plugin-test $<TARGET_FILE:lb-ebpf>)
-add_test(NAME integration.lb_ebpf.conformance--in-process COMMAND skep-plugin-test $<TARGET_FILE:lb-ebpf> --in-process)
+foreach(mode "" --in-process)
+  add_test(NAME integration.lb_ebpf.conformance${mode}
+    COMMAND sh -c [[if [ $(id -u) = 0 ]; then exec "$0" "$@"; fi; echo "SKIP: needs root"; exit 77]]
+    $<TARGET_FILE:skep-plugin-test> $<TARGET_FILE:lb-ebpf> ${mode})
+  set_tests_properties(integration.lb_ebpf.conformance${mode} PROPERTIES SKIP_RETURN_CODE 77)
+endforeach()
 
 foreach(name full_tables overlays repair strangers conformance--in-process)
   skep_tier(endurance integration.lb_ebpf.${name})

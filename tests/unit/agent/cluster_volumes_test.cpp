@@ -12,6 +12,7 @@
 #include "daemon/agent/volumes/volume_table.hpp"
 #include "sdk/os/descriptor.hpp"
 #include "tests/unit/agent/volumes_world.hpp"
+#include "tests/unit/skip.hpp"
 
 namespace skep::agent::test {
 namespace {
@@ -29,6 +30,7 @@ struct GrantedTask {
   }
   model::VolumeAttachment& own() { return rows[0].attachments[0]; }
   void send() {
+    skep::testing::need_root();
     AssignmentSet set{0, {task}, self};
     for (const auto& row : rows) set.volumes[row.id] = std::make_shared<model::ClusterVolume>(row);
     world.agent->assign(set);

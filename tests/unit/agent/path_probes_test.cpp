@@ -1,6 +1,8 @@
 // Tests path checks: their results, how many processes they use, and that nothing blocks on them.
 // SPDX-License-Identifier: Apache-2.0
 #include <sys/resource.h>
+#include <sys/syscall.h>
+#include <unistd.h>
 
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/detached.hpp>
@@ -17,6 +19,7 @@
 
 #include "daemon/agent/volumes/path_probes.hpp"
 #include "tests/unit/agent/silent_folder.hpp"
+#include "tests/unit/skip.hpp"
 #include "tests/unit/temporary_folder.hpp"
 #include "tests/unit/until.hpp"
 
@@ -49,6 +52,8 @@ class Looking {
  public:
   explicit Looking(std::chrono::milliseconds limit = std::chrono::seconds(8))
       : paths(std::make_unique<PathProbes>(loop.get_executor(), limit)) {
+    if (syscall(SYS_clone3, nullptr, 0) < 0 && errno == ENOSYS)
+      skep::testing::skip("needs clone3, which a container's seccomp filter hides");
     // Wait for the processes that an earlier test abandoned.
     REQUIRE(until([] { return checker_processes().empty(); }));
   }

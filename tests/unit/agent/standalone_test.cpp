@@ -12,6 +12,7 @@
 #include "sdk/os/descriptor.hpp"
 #include "tests/unit/agent/volumes_world.hpp"
 #include "tests/unit/agent/world.hpp"
+#include "tests/unit/skip.hpp"
 
 namespace skep::agent::test {
 namespace {
@@ -44,6 +45,7 @@ struct StandaloneWorld : World {
     return run(agent->resources().standalone.create(asked));
   }
   std::string started(const StandaloneRequest& asked) {
+    skep::testing::need_root();
     const std::string made = create(asked).value().id;
     REQUIRE(run(owner(made).start()).value());
     return made;
@@ -102,6 +104,7 @@ struct PipedWorld : StandaloneWorld {
 };
 
 TEST_CASE("a standalone container has a network only while it runs, and starts again") {
+  skep::testing::need_root();
   StandaloneWorld world;
   const std::string id = world.create(StandaloneWorld::request()).value().id;
   CHECK(world.row(id)->state == ContainerState::created);
@@ -310,6 +313,7 @@ TEST_CASE("a standalone container's anonymous volume is removed only on request"
 }
 
 TEST_CASE("a standalone container that was only created has no shared volume mounted") {
+  skep::testing::need_root();
   StandaloneWorld world;
   StandaloneRequest asked = StandaloneWorld::request();
   asked.volumes = {"/data"};
@@ -322,6 +326,7 @@ TEST_CASE("a standalone container that was only created has no shared volume mou
 }
 
 TEST_CASE("a start that fails is the user's error, and the rule doesn't repeat it") {
+  skep::testing::need_root();
   StandaloneWorld world;
   const std::string id = world.create(StandaloneWorld::request(RestartRule::always)).value().id;
   world.runtime.start_error = "x: executable file not found in $PATH";

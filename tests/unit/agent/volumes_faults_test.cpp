@@ -7,6 +7,7 @@
 
 #include "daemon/agent/standalone/standalone_container.hpp"
 #include "tests/unit/agent/volumes_world.hpp"
+#include "tests/unit/skip.hpp"
 
 namespace skep::agent::test {
 namespace {
@@ -32,6 +33,7 @@ void let_write(const World& world) {
 
 TEST_CASE(
     "a standalone container whose record can't be written doesn't change, but can be removed") {
+  skep::testing::need_root();
   StartedWorld world;
   world.agent->assign_nothing();
   auto& standalone = world.agent->resources().standalone;

@@ -27,6 +27,8 @@ std::string built(const std::string& name) {
 PluginFileReport examined(const std::string& path) {
   Result<PluginFileReport> report = examine_plugin_file(path);
   if (!report) FAIL(report.error().message);
+  // An ordinary user's build gets this warning for every file.
+  std::erase_if(report->warnings, [](const auto& text) { return text.starts_with("bad_owner: "); });
   return std::move(*report);
 }
 
