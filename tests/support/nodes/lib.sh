@@ -15,8 +15,8 @@ SKEP_PLAYGROUND_PREFIX=${SKEP_PLAYGROUND_PREFIX:-node}
 export SKEP SKEP_PLAYGROUND_DIR SKEP_PLAYGROUND_PREFIX
 export PYTHONPATH=$tree/tests/support/nodes PYTHONDONTWRITEBYTECODE=1
 
-# Prints why the test can't run here. ctest treats 77 as "skipped".
-skip() { echo "SKIP: $*"; exit 77; }
+# Prints why the test can't run here, also from a step whose output is dropped. ctest treats 77 as "skipped".
+skip() { echo "SKIP: $*" >&2; exit 77; }
 
 fail() {
   # Report the script's line, whether it called fail directly or through a check below.
