@@ -296,6 +296,8 @@ LOOP_LINES = 8
 SLEEPS_ALLOWED = {
     "sleep_for(base::until_next(options_.disk_period))": "the period of a loop that is longer than LOOP_LINES",
     "sleep_for(kConfirmPause)": "drift counts only if a second check, after this pause, finds it too",
+    "sleep_for(backoff)": "the pause before a retry, whose loop is the caller's",
+    "sleep_for(kSlowAnswer)": "a test's fake server is slow on purpose",
 }
 
 

@@ -34,9 +34,10 @@ asio::awaitable<Status> read_manifest_text(drivers::Source source, std::string d
 }  // namespace
 
 asio::awaitable<Result<std::unique_ptr<transport::RpcClient>>> dial_manager(
-    std::string address, pki::NodeCredentials credentials) {
+    std::string address, pki::NodeCredentials credentials, transport::SharedTimeouts timeouts) {
   // Give up on a slow manager early, because the image can be downloaded from another one.
-  transport::ClientOptions options = transport::dial_as(credentials, std::chrono::seconds(2));
+  transport::ClientOptions options =
+      transport::dial_as(credentials, std::chrono::seconds(2), std::move(timeouts));
   const asio::any_io_executor loop = co_await asio::this_coro::executor;
   co_return co_await transport::RpcClient::connect(loop, std::move(address), std::move(options));
 }
@@ -105,7 +106,7 @@ asio::awaitable<Result<std::optional<std::string>>> ImageDownload::next_piece(At
   if (attempt.offset >= attempt.blob.size) co_return piece;
   if (!client_) {
     Result<std::unique_ptr<transport::RpcClient>> dialled =
-        co_await dial_manager(managers_.front(), credentials_);
+        co_await dial_manager(managers_.front(), credentials_, timeouts_);
     attempt.manager_failed = !dialled;
     SKEP_CO_TRY_ASSIGN(client_, std::move(dialled));
   }

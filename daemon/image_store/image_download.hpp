@@ -22,9 +22,10 @@ namespace skep::image_store {
 
 namespace asio = boost::asio;
 
-// Connects to the manager at `address` (host:port). Errors: those of RpcClient::connect().
+// Connects to the manager at `address` (host:port). `timeouts` is as in transport::ClientOptions.
+// Errors: those of RpcClient::connect().
 asio::awaitable<Result<std::unique_ptr<transport::RpcClient>>> dial_manager(
-    std::string address, pki::NodeCredentials credentials);
+    std::string address, pki::NodeCredentials credentials, transport::SharedTimeouts timeouts);
 
 // Returns an image's blobs: the config and layers in its manifest `text`, then the manifest itself.
 // Errors: invalid.
@@ -44,12 +45,13 @@ class ImageDownload {
   // Stores a blob. Must fail with `invalid` if its bytes have another digest.
   using Store = std::function<asio::awaitable<Status>(drivers::Source)>;
 
-  // `managers` are addresses, the preferred one first.
+  // `managers` are addresses, the preferred one first. The caller keeps `timeouts` for a retry.
   ImageDownload(model::StoredImage image, std::vector<std::string> managers,
-                pki::NodeCredentials credentials)
+                pki::NodeCredentials credentials, transport::SharedTimeouts timeouts)
       : image_(std::move(image)),
         managers_(std::move(managers)),
-        credentials_(std::move(credentials)) {}
+        credentials_(std::move(credentials)),
+        timeouts_(std::move(timeouts)) {}
 
   // Downloads one platform's manifest, and returns its blobs: config, layers and the manifest
   // itself.
@@ -70,6 +72,7 @@ class ImageDownload {
   model::StoredImage image_;
   std::vector<std::string> managers_;
   pki::NodeCredentials credentials_;
+  transport::SharedTimeouts timeouts_;
   std::unique_ptr<transport::RpcClient> client_;  // to the first of managers_; null before a dial
 };
 

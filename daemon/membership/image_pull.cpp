@@ -37,7 +37,7 @@ asio::awaitable<Status> ImagePull::download(model::StoredImage image,
   const async::NameLocks::Guard lock = co_await locks_.hold(std::string());
   if (!state_.member()) co_return fail(ErrorKind::precondition, "this node has left the cluster");
   drivers::ContentDriver& content = host_.agent().resources().images.content();
-  image_store::ImageDownload from(std::move(image), sources(), state_.credentials());
+  image_store::ImageDownload from(std::move(image), sources(), state_.credentials(), timeouts_);
   SKEP_CO_TRY_ASSIGN(const std::vector<drivers::Blob> blobs, co_await from.blobs(platform));
   if (progress) {
     from.on_progress = [&progress](const drivers::Blob& blob, int64_t bytes) {

@@ -42,6 +42,7 @@ class ImagePull {
   TaskHost& host_;
   NodeSession& session_;
   async::NameLocks locks_;
+  transport::SharedTimeouts timeouts_;
 };
 
 }  // namespace skep::membership

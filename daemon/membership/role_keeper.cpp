@@ -14,7 +14,6 @@
 #include "daemon/membership/advertise.hpp"
 #include "daemon/transport/address.hpp"
 #include "daemon/transport/node_rpc.pb.h"
-#include "daemon/transport/rpc_client.hpp"
 
 namespace skep::membership {
 namespace {
@@ -161,7 +160,8 @@ asio::awaitable<Result<RoleKeeper::Admission>> RoleKeeper::ask_to_join(raft::Raf
   const std::vector<agent::ManagerAddress> managers = addresses_.get().managers;
   for (const agent::ManagerAddress& known : managers) {
     if (!state_.member() || known.node == state_.identity().node) continue;
-    transport::ClientOptions options = transport::dial_as(state_.credentials(), kConnectTimeout);
+    transport::ClientOptions options =
+        transport::dial_as(state_.credentials(), kConnectTimeout, timeouts_);
     Result<std::unique_ptr<transport::RpcClient>> client =
         co_await transport::RpcClient::connect(loop_, known.address, std::move(options));
     if (!client) {

@@ -14,6 +14,7 @@
 #include <optional>
 
 #include "daemon/membership/manager_host.hpp"
+#include "daemon/transport/rpc_client.hpp"
 
 namespace skep::membership {
 
@@ -48,6 +49,7 @@ class RoleKeeper {
   Keyring& keyring_;
   ManagerHost& manager_;
   ReconcileLoop& reconciler_;
+  transport::SharedTimeouts timeouts_;
 };
 
 }  // namespace skep::membership

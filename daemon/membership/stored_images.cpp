@@ -150,7 +150,10 @@ std::vector<std::string> StoredImages::others(model::NodeId first) const {
 asio::awaitable<void> StoredImages::ask(std::shared_ptr<Answers> answers, std::string address,
                                         pki::NodeCredentials credentials, transport::Method method,
                                         std::string payload, std::chrono::milliseconds deadline) {
-  const auto client = co_await image_store::dial_manager(address, std::move(credentials));
+  // A listing isn't retried, and mustn't wait ever longer for a manager that hangs.
+  const auto timeouts =
+      method == transport::Method::complete_images ? transport::SharedTimeouts() : timeouts_;
+  const auto client = co_await image_store::dial_manager(address, std::move(credentials), timeouts);
   Result<std::string> reply;
   if (client) {
     reply = co_await (*client)->call(method, std::move(payload), deadline);
@@ -285,7 +288,7 @@ asio::awaitable<Status> StoredImages::fetch(model::StoredImage image, model::Nod
   if (!suspect && complete_.contains(image.digest)) co_return Status();
   if (!state_.member()) co_return manager::manager_stopping();
   const BlobCheck check = suspect ? BlobCheck::content : BlobCheck::name;
-  image_store::ImageDownload from(image, others(first), state_.credentials());
+  image_store::ImageDownload from(image, others(first), state_.credentials(), timeouts_);
   const CopyBlob copy = [&](const drivers::Blob& blob) {
     return from.copy(blob, [this, &image, blob](drivers::Source source) {
       return folders_.write(image.digest, blob,

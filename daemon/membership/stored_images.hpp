@@ -23,6 +23,7 @@
 #include "daemon/image_store/image_folders.hpp"
 #include "daemon/membership/manager_host.hpp"
 #include "daemon/membership/task_host.hpp"
+#include "daemon/transport/rpc_client.hpp"
 
 namespace skep::membership {
 
@@ -98,6 +99,7 @@ class StoredImages {
   std::map<std::string, Reservation> reserved_;
   // When each node last triggered a damage check of each image. Used to limit the checks' rate.
   std::map<std::pair<model::NodeId, std::string>, base::MonoTime> reported_;
+  transport::SharedTimeouts timeouts_;
   bool knew_list_ = false;  // the last round of run() could read the cluster's list
   bool outdated_ = false;   // woken since that round began
   async::Signal woken_;

@@ -16,6 +16,8 @@
 
 #include "core/model/codec/common.hpp"
 #include "daemon/base/async/signal.hpp"
+#include "daemon/base/async/sleep.hpp"
+#include "daemon/base/clock.hpp"
 #include "daemon/transport/address.hpp"
 #include "daemon/transport/connection.hpp"
 
@@ -36,12 +38,25 @@ struct Dial {
   bool late = false;
 };
 
+// Aborts the attempt at `end`, instead of at an earlier call's.
+void abort_at(const std::shared_ptr<Dial>& dial, base::MonoTime end) {
+  dial->timer.expires_at(end);
+  dial->timer.async_wait([dial, end](const boost::system::error_code& code) {
+    if (code || !dial->socket || dial->timer.expiry() != end) return;
+    dial->late = true;
+    dial->resolver.cancel();
+    dial->socket->close();
+  });
+}
+
 Error dial_error(const HostPort& where, std::string what, ErrorKind kind) {
   return Error{kind, "can't reach the manager at " + where.str() + ": " + std::move(what)};
 }
 
 asio::awaitable<Status> reach(std::shared_ptr<Dial> dial, HostPort where,
-                              const ClientOptions& options) {
+                              const ClientOptions& options, Timeouts& timeouts) {
+  const base::MonoTime began = base::mono_time();
+  abort_at(dial, began + options.connect_timeout);
   const model::Ipv4 source = options.source;
   boost::system::error_code code;
   std::vector<tcp::endpoint> endpoints;
@@ -67,8 +82,14 @@ asio::awaitable<Status> reach(std::shared_ptr<Dial> dial, HostPort where,
   if (dial->late) co_return fail(dial_error(where, "no answer in time", ErrorKind::unavailable));
   if (code) co_return fail(dial_error(where, code.message(), ErrorKind::unavailable));
   SKEP_CO_TRY(watch_for_loss(socket));
+  Timeouts::Try handshake = timeouts.begin(kHandshake, options.connect_timeout, began);
+  handshake.limit = std::max(handshake.limit, options.handshake_timeout_min);
+  abort_at(dial, began + handshake.limit);
   const Status shaken = co_await dial->socket->handshake();
-  if (dial->late) co_return fail(dial_error(where, "no answer in time", ErrorKind::unavailable));
+  if (dial->late) {
+    timeouts.expired(handshake);
+    co_return fail(dial_error(where, "no answer in time", ErrorKind::unavailable));
+  }
   if (!shaken) {
     const Error& error = shaken.error();
     if (error.kind == ErrorKind::unavailable && options.on_turned_away) options.on_turned_away();
@@ -78,6 +99,7 @@ asio::awaitable<Status> reach(std::shared_ptr<Dial> dial, HostPort where,
             : error.message;
     co_return fail(dial_error(where, what, error.kind));
   }
+  timeouts.answered(handshake, base::mono_time());
   co_return Status{};
 }
 
@@ -112,7 +134,7 @@ class RpcClient::State : public std::enable_shared_from_this<State> {
   };
 
   State(asio::any_io_executor loop, ClientOptions options, std::unique_ptr<TlsSocket> socket,
-        std::optional<pki::PeerIdentity> server);
+        std::optional<pki::PeerIdentity> server, const std::string& address);
   void start();
   asio::awaitable<Result<std::string>> ask(Method method, std::string payload, OnItem on_item,
                                            std::optional<std::chrono::milliseconds> deadline);
@@ -121,6 +143,7 @@ class RpcClient::State : public std::enable_shared_from_this<State> {
 
   std::shared_ptr<Connection> connection;
   std::optional<pki::PeerIdentity> server;
+  Timeouts& timeouts;  // the server's; kept alive by options_
 
  private:
   void send_request(uint64_t stream, Method method, std::string payload,
@@ -140,11 +163,13 @@ class RpcClient::State : public std::enable_shared_from_this<State> {
 };
 
 RpcClient::State::State(asio::any_io_executor loop, ClientOptions options,
-                        std::unique_ptr<TlsSocket> socket, std::optional<pki::PeerIdentity> peer)
+                        std::unique_ptr<TlsSocket> socket, std::optional<pki::PeerIdentity> peer,
+                        const std::string& address)
     : connection(std::make_shared<Connection>(
           std::move(socket),
           Connection::Limits{options.root_pem.empty() ? kAnonymousFrameBytesMax : kFrameBytesMax})),
       server(std::move(peer)),
+      timeouts(options.timeouts.of(address)),
       loop_(std::move(loop)),
       options_(std::move(options)),
       last_request_(std::random_device()()),
@@ -325,15 +350,11 @@ asio::awaitable<Result<std::unique_ptr<RpcClient>>> RpcClient::connect(asio::any
   if (!context) {
     SKEP_CO_TRY_ASSIGN(context, client_context(options.root_pem, credentials));
   }
+  Timeouts& timeouts = options.timeouts.of(address);
+  const std::chrono::milliseconds backoff = timeouts.pause(kHandshake, base::mono_time());
+  if (backoff.count() > 0) co_await async::sleep_for(backoff);
   const auto dial = std::make_shared<Dial>(loop, *context);
-  dial->timer.expires_after(options.connect_timeout);
-  dial->timer.async_wait([dial](const boost::system::error_code& code) {
-    if (code || !dial->socket) return;
-    dial->late = true;
-    dial->resolver.cancel();
-    dial->socket->close();
-  });
-  const Status reached = co_await reach(dial, where, options);
+  const Status reached = co_await reach(dial, where, options, timeouts);
   dial->timer.cancel();
   std::unique_ptr<TlsSocket> socket = std::move(dial->socket);
   if (!reached) co_return fail(reached.error());
@@ -345,7 +366,7 @@ asio::awaitable<Result<std::unique_ptr<RpcClient>>> RpcClient::connect(asio::any
     SKEP_CO_TRY(check_server(server, options, where));
   }
   const auto state = std::make_shared<State>(std::move(loop), std::move(options), std::move(socket),
-                                             std::move(server));
+                                             std::move(server), address);
   state->start();
   co_return std::unique_ptr<RpcClient>(new RpcClient(state));
 }
@@ -358,7 +379,16 @@ RpcClient::~RpcClient() {
 asio::awaitable<Result<std::string>> RpcClient::call(Method method, std::string payload,
                                                      std::chrono::milliseconds deadline) {
   const std::shared_ptr<State> state = state_;  // `this` may be destroyed meanwhile
-  co_return co_await state->ask(method, std::move(payload), nullptr, deadline);
+  Timeouts& timeouts = state->timeouts;
+  const Timeouts::Try tried = timeouts.begin(method, deadline, base::mono_time());
+  Result<std::string> answer =
+      co_await state->ask(method, std::move(payload), nullptr, tried.limit);
+  if (answer) {
+    timeouts.answered(tried, base::mono_time());
+  } else if (answer.error().kind == ErrorKind::deadline) {
+    timeouts.expired(tried);
+  }
+  co_return answer;
 }
 
 void RpcClient::notify(Method method, std::string payload) {

@@ -7,6 +7,9 @@
 // The client never reconnects. When the connection is lost, every call fails with the reason and
 // the caller must redial. Everything runs on the loop. Destroying the client closes the connection
 // and fails calls in flight with `cancelled`.
+//
+// The timeouts that a caller names, for the handshake and for calls, are the usual ones. They grow
+// if the manager is slow. For that, a caller that redials must pass the same SharedTimeouts.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -14,10 +17,12 @@
 #include <boost/asio/awaitable.hpp>
 #include <chrono>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
 
+#include "daemon/base/adaptive_timeouts.hpp"
 #include "daemon/transport/call.hpp"
 
 namespace boost::asio::ssl {
@@ -31,12 +36,37 @@ struct TlsCache {
   std::shared_ptr<asio::ssl::context> context;
 };
 
+// The timeouts for one manager: those of each method, and of the TLS handshake.
+using Timeouts = base::AdaptiveTimeouts<Method>;
+inline constexpr Method kHandshake{};  // no method has this number
+
+// The Timeouts of each manager, by its address. Copies of this object share them.
+class SharedTimeouts {
+ public:
+  // The result is valid as long as any copy exists.
+  Timeouts& of(const std::string& address) const { return (*all_)[address]; }
+
+ private:
+  using ByAddress = std::map<std::string, Timeouts>;
+  std::shared_ptr<ByAddress> all_ = std::make_shared<ByAddress>();
+};
+
+// How long a caller waits for its first handshake if that doesn't keep it from other managers.
+// Giving up would only waste what both sides have computed so far.
+inline constexpr std::chrono::seconds kPatientHandshake{15};
+
 struct ClientOptions {
   std::string root_pem;                              // empty: only GetRoot may be called
   std::optional<pki::NodeCredentials> credentials;   // absent: anonymous
   model::ClusterId cluster;                          // none: the root's cluster
   std::chrono::milliseconds connect_timeout{5'000};  // covers DNS, TCP and TLS
-  model::Ipv4 source{};                              // the address to dial from; none: the route's
+  // Lengthens the timeouts of the handshake and of calls, and delays a dial that follows a slow
+  // handshake. DNS and TCP never get more than `connect_timeout`: a slow machine's kernel still
+  // accepts at once, and a manager that was cut off must be found again quickly.
+  SharedTimeouts timeouts{};
+  // The least time for a handshake, once TCP has connected. See kPatientHandshake.
+  std::chrono::milliseconds handshake_timeout_min{};
+  model::Ipv4 source{};             // the address to dial from; none: the route's
   std::shared_ptr<TlsCache> tls{};  // optional; only for dials with the same root and credentials
   // Optional. Called if the server takes the connection but breaks off the handshake, as a busy one
   // does.
@@ -48,8 +78,9 @@ struct ClientOptions {
 };
 
 // The options for dialling a manager of the node's own cluster.
-inline ClientOptions dial_as(const pki::NodeCredentials& node, std::chrono::milliseconds timeout) {
-  return {node.root_pem, node, node.identity.cluster, timeout};
+inline ClientOptions dial_as(const pki::NodeCredentials& node, std::chrono::milliseconds timeout,
+                             SharedTimeouts timeouts = {}) {
+  return {node.root_pem, node, node.identity.cluster, timeout, std::move(timeouts)};
 }
 
 class RpcClient {

@@ -19,6 +19,7 @@
 #include <memory>
 #include <string>
 
+#include "daemon/base/adaptive_timeouts.hpp"
 #include "daemon/transport/call.hpp"
 #include "daemon/transport/connection_slots.hpp"
 #include "daemon/transport/rate_limit.hpp"
@@ -54,7 +55,9 @@ struct ServerOptions {
   // The most connections that one worker may have open. The limit is low, since each connection can
   // buffer 20 MiB of frames. A worker needs only two or three connections.
   size_t connections_per_worker = 8;
-  std::chrono::milliseconds handshake_timeout{10'000};
+  // As long as the most patient client waits. It doesn't help a flood to keep others out: once the
+  // `handshakes` are at their limit, a newcomer replaces one that is older than `stale_after`.
+  std::chrono::milliseconds handshake_timeout = base::AdaptiveTimeouts<Method>::kDoubledMax;
   std::chrono::milliseconds collect_max{50};         // see HandshakeQueue
   std::chrono::milliseconds anonymous_life{60'000};  // a join takes seconds
 };

@@ -10,6 +10,9 @@
 // reconnects (core/dispatcher/timing.hpp). Pauses and timeouts grow with it. The node then also
 // retries the leader before it asks a follower: a busy leader refuses TLS handshakes, and each
 // redirect by a follower costs another handshake.
+//
+// Handshakes with slow managers would take the time that they need for an election. So the node
+// dials them one after the other, stays connected to those that don't lead, and asks them again.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/session/session.hpp"
 
@@ -44,8 +47,7 @@ using transport::Method;
 using transport::RpcClient;
 
 constexpr milliseconds kFirstItem{5'000};     // until the manager has accepted the session
-constexpr milliseconds kCallDeadline{5'000};  // leave, renew
-constexpr milliseconds kAwayDeadline{2'000};  // never commits without a quorum
+constexpr milliseconds kCallDeadline{5'000};  // a renewal; a dial for that or for a tunnel
 constexpr milliseconds kStatusDeadline{10'000};
 // A status report's timeout is extended by this multiple of `spread`, the period over which a large
 // cluster's nodes reconnect, because the report may queue behind those of all other nodes.
@@ -79,6 +81,7 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
     std::string address;
     std::string session;  // empty until the manager has accepted it
     milliseconds beat{1'000};
+    transport::Timeouts::Try opening;  // the wait for the manager to accept the session
     asio::steady_timer first;
     async::Signal beat_wake;
     async::Signal status_wake;
@@ -90,7 +93,8 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
     model::NodeDescription described;  // the last one that this manager was sent
     std::string roots_pem;             // announced by this manager, and not yet adopted
     std::optional<Error> reason;       // why this side closed it
-    bool redial = false;               // it was closed to open a new session at the same manager
+    bool ask_again = false;  // the manager doesn't lead, but is too slow for another handshake
+    bool redial = false;     // it was closed to open a new session at the same manager
 
     bool open() const { return client->open(); }
     void close(const Error& why) {
@@ -137,7 +141,11 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
     if (std::exchange(spread, told) != told && events.on_spread && !stopped) events.on_spread(told);
   }
   milliseconds status_deadline() const { return kStatusDeadline + spread * kSpreadsPerStatus; }
+  milliseconds slack(const std::string& address) const {
+    return timeouts.of(address).slack(base::mono_time());
+  }
   asio::awaitable<Error> serve(LinkPtr link);
+  void expect_first_item(const LinkPtr& link);
   asio::awaitable<void> session_stream(LinkPtr link);
   asio::awaitable<void> assignments(LinkPtr link);
   asio::awaitable<void> beats(LinkPtr link);
@@ -182,6 +190,7 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
   async::Signal pause_wake;
   std::shared_ptr<TunnelDialer> tunnels;
   std::shared_ptr<transport::TlsCache> tls = std::make_shared<transport::TlsCache>();
+  transport::SharedTimeouts timeouts;
   StatusQueue queue;
   CachedTopics known_topics;
   LinkPtr current;                            // the link of the established session
@@ -237,14 +246,12 @@ void AgentSession::State::begin_attempt() {
   const std::string address =
       std::ranges::min(idle, {}, [this](const std::string& one) { return dial_order[one]; });
   attempts[address] = nullptr;
+  next_dial += slack(address);
   spawn(attempt(address));
 }
 
 transport::ClientOptions AgentSession::State::client_options() const {
-  transport::ClientOptions dial;
-  dial.root_pem = options.credentials.root_pem;
-  dial.credentials = options.credentials;
-  dial.cluster = options.credentials.identity.cluster;
+  auto dial = transport::dial_as(options.credentials, kCallDeadline, timeouts);
   dial.source = options.source;
   dial.tls = tls;
   return dial;
@@ -253,6 +260,8 @@ transport::ClientOptions AgentSession::State::client_options() const {
 asio::awaitable<void> AgentSession::State::attempt(std::string address) {
   transport::ClientOptions dial = client_options();
   dial.connect_timeout = options.connect_timeout + spread;
+  // In a large cluster a busy leader serves the newest handshakes first, so waiting doesn't help.
+  if (spread.count() == 0) dial.handshake_timeout_min = transport::kPatientHandshake;
   dial.on_turned_away = [this] {
     if (spread.count() == 0 || current) return;
     spreads_per_pause = std::min(spreads_per_pause + 1, dispatcher::kSpreadsPerPauseMax);
@@ -263,6 +272,8 @@ asio::awaitable<void> AgentSession::State::attempt(std::string address) {
   const std::string key = options.credentials.identity.key_digest;
   Result<std::unique_ptr<RpcClient>> client =
       co_await async::catching(RpcClient::connect(loop, address, std::move(dial)));
+  // If another manager was quicker, this one may only have been paused. Don't count it as slow.
+  if (current) timeouts.of(address) = {};
   LinkPtr link;
   if (!client) {
     announce_failure(address, link, client.error());
@@ -337,13 +348,19 @@ void AgentSession::State::end_attempt(const std::string& address, const LinkPtr&
   pause_wake.notify();
 }
 
-asio::awaitable<Error> AgentSession::State::serve(LinkPtr link) {
-  spawn(session_stream(link));
-  link->first.expires_after(kFirstItem + spread * kSpreadsPerFirstItem);
-  link->first.async_wait([link](const boost::system::error_code& code) {
+void AgentSession::State::expect_first_item(const LinkPtr& link) {
+  const milliseconds usual = kFirstItem + spread * kSpreadsPerFirstItem;
+  link->opening = timeouts.of(link->address).begin(Method::session, usual, base::mono_time());
+  link->first.expires_after(link->opening.limit);
+  link->first.async_wait([link, timeouts = timeouts](const boost::system::error_code& code) {
     if (code || !link->session.empty()) return;
+    timeouts.of(link->address).expired(link->opening);
     link->close(Error{ErrorKind::deadline, "the manager did not answer in time"});
   });
+}
+
+asio::awaitable<Error> AgentSession::State::serve(LinkPtr link) {
+  spawn(session_stream(link));
   Error reason = co_await link->client->closed();
   if (link->reason) reason = *link->reason;
   link->close(reason);  // wakes the timers of the link
@@ -360,8 +377,15 @@ asio::awaitable<void> AgentSession::State::session_stream(LinkPtr link) {
   RpcClient::OnItem on_item = [this, link](const std::string& item) {
     return take_session_item(link, item);
   };
+  expect_first_item(link);
   const Status end =
       co_await link->client->open_stream(Method::session, std::move(payload), std::move(on_item));
+  if (std::exchange(link->ask_again, false) && link->open()) {
+    link->first.cancel();
+    co_await link->reopen.changed_within(options.pause_max + spread);
+    if (link->open()) spawn(session_stream(link));
+    co_return;
+  }
   link->close(end ? Error{ErrorKind::unavailable, "the manager ended the session"} : end.error());
 }
 
@@ -507,7 +531,12 @@ Status AgentSession::State::follow_redirect(const LinkPtr& link, const rpc::Sess
     // Back off if two managers keep redirecting to each other.
     hurry = !redirected && !attempts.contains(leader);
   }
-  link->close(why);
+  link->ask_again = link->session.empty() && slack(link->address).count() > 0;
+  if (link->ask_again) {
+    pause_wake.notify();
+  } else {
+    link->close(why);
+  }
   return {};
 }
 
@@ -532,6 +561,7 @@ Status AgentSession::State::take_managers(const rpc::SessionItem& item) {
 
 void AgentSession::State::mark_established(const LinkPtr& link) {
   link->first.cancel();
+  timeouts.of(link->address).answered(link->opening, base::mono_time());
   refused = false;
   current = link;
   for (const auto& [address, other] : attempts) {
@@ -754,47 +784,8 @@ asio::awaitable<Result<std::string>> AgentSession::call(Method method, std::stri
   co_return co_await link->client->call(method, std::move(payload), deadline);
 }
 
-asio::awaitable<Result<std::vector<model::OverlayEndpoint>>> AgentSession::set_overlay_endpoints(
-    std::vector<model::OverlayEndpoint> overlay_endpoints) {
-  rpc::OverlayEndpointsRequest request;
-  if (state_->connected()) request.set_session(state_->current->session);
-  for (const model::OverlayEndpoint& endpoint : overlay_endpoints)
-    codec::encode(endpoint, request.add_overlay_endpoints());
-  std::string payload = request.SerializeAsString();
-  SKEP_CO_TRY_ASSIGN(const std::string answer,
-                     co_await call(Method::overlay_endpoints, std::move(payload), kStatusDeadline));
-  rpc::OverlayEndpointsReply reply;
-  if (!reply.ParseFromString(answer))
-    co_return fail(ErrorKind::invalid, "a bad list of overlay endpoints");
-  overlay_endpoints.clear();
-  for (const proto::OverlayEndpoint& stored : reply.overlay_endpoints()) {
-    SKEP_CO_TRY_ASSIGN(overlay_endpoints.emplace_back(), codec::decode(stored));
-  }
-  co_return overlay_endpoints;
-}
-
-asio::awaitable<Status> AgentSession::report_volume(model::VolumeReport report) {
-  rpc::StatusRequest request;
-  if (state_->connected()) request.set_session(state_->current->session);
-  codec::encode(report, request.mutable_volume());
-  std::string payload = request.SerializeAsString();
-  SKEP_CO_TRY(co_await call(Method::status, std::move(payload), kStatusDeadline));
-  co_return Status();
-}
-
-asio::awaitable<Status> AgentSession::away(uint32_t keep_ms) {
-  rpc::AwayRequest request;
-  if (state_->connected()) request.set_session(state_->current->session);
-  request.set_keep_ms(keep_ms);
-  std::string payload = request.SerializeAsString();
-  SKEP_CO_TRY(co_await call(Method::away, std::move(payload), kAwayDeadline));
-  co_return Status{};
-}
-
-asio::awaitable<Status> AgentSession::leave() {
-  std::string payload = rpc::LeaveRequest().SerializeAsString();
-  SKEP_CO_TRY(co_await call(Method::leave, std::move(payload), kCallDeadline));
-  co_return Status{};
+std::string AgentSession::id() const {
+  return state_->connected() ? state_->current->session : std::string();
 }
 
 }  // namespace skep::agent

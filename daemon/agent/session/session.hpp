@@ -6,7 +6,8 @@
 // reconnect at once. The delay's upper bound doubles from 100 ms to 1 s, or less with several
 // managers. A manager that doesn't answer is waited for, but the next is dialled meanwhile. So a
 // leader is found within dispatcher::kSearchMax, whichever minority of the managers is gone. In a
-// large cluster all these times are longer (core/dispatcher/timing.hpp).
+// large cluster all these times are longer (core/dispatcher/timing.hpp), and so they are with slow
+// managers (daemon/base/adaptive_timeouts.hpp).
 //
 // Guarantees: `on_assignments` receives only full states. Deltas are applied here, and a gap
 // triggers a new request. A report is resent, across reconnects, until a manager commits it or a
@@ -163,6 +164,8 @@ class AgentSession {
 
  private:
   class State;
+  std::string id() const;  // of the established session; empty if there is none
+
   std::shared_ptr<State> state_;
 };
 

@@ -34,6 +34,7 @@ constexpr size_t kQueueBytesMax = 16 << 20;
 // The size limit for a batch of raft messages to one peer, well below the transport's frame limit
 // of 4 MiB. A larger message is sent alone, and also fits a frame.
 constexpr size_t kBatchBytesMax = 2 << 20;
+// This timeout, kCallDeadline and kReachableFor grow for a slow peer (transport::Timeouts).
 constexpr milliseconds kConnectTimeout{1'000};
 // Redial a peer that accepts nothing for this long.
 constexpr milliseconds kCallDeadline{2'000};
@@ -70,6 +71,7 @@ struct Peers::Shared {
   PeersOptions options;
   std::function<void()> changed;
   std::mt19937_64 random;
+  std::shared_ptr<transport::TlsCache> tls = std::make_shared<transport::TlsCache>();
   bool stopped = false;
 };
 
@@ -111,7 +113,10 @@ class Peers::Lane : public std::enable_shared_from_this<Lane> {
     wake_.notify();
     if (client_) client_->close("this manager is closing the connection");
   }
-  bool reachable() const { return answered_ && base::mono_now() - *answered_ <= kReachableFor; }
+  milliseconds slack() const { return timeouts_.of(place_.address).slack(base::mono_time()); }
+  bool reachable() const {
+    return answered_ && base::mono_now() - *answered_ <= kReachableFor + slack();
+  }
 
  private:
   asio::awaitable<void> run();
@@ -134,6 +139,7 @@ class Peers::Lane : public std::enable_shared_from_this<Lane> {
   std::deque<std::string> queue_;
   size_t queued_ = 0;
   std::shared_ptr<transport::RpcClient> client_;
+  transport::SharedTimeouts timeouts_;
   std::chrono::nanoseconds asked_at_{};               // time of the last ack request
   size_t unacked_bytes_ = 0;                          // sent since that request
   bool asking_ = false;                               // an ack is outstanding
@@ -181,7 +187,9 @@ asio::awaitable<void> Peers::Lane::run() {
 }
 
 asio::awaitable<Status> Peers::Lane::dial() {
-  auto options = transport::dial_as(shared_->options.credentials, kConnectTimeout);
+  auto options = transport::dial_as(shared_->options.credentials, kConnectTimeout, timeouts_);
+  options.handshake_timeout_min = transport::kPatientHandshake;
+  options.tls = shared_->tls;
   options.known_manager = place_.node;
   std::string address = place_.address;
   client_.reset();  // late responses on the old connection are ignored
@@ -380,6 +388,7 @@ bool Peers::reachable(raft::RaftId member) const {
 
 void Peers::set_credentials(pki::NodeCredentials credentials) {
   shared_->options.credentials = std::move(credentials);
+  shared_->tls = std::make_shared<transport::TlsCache>();
   for (const auto& [member, link] : links_) {
     link->messages->redial();
     link->snapshots->redial();

@@ -42,7 +42,8 @@ std::shared_ptr<Forwarder::Dial> Forwarder::dial_to(const std::string& address) 
 }
 
 asio::awaitable<void> Forwarder::run(std::shared_ptr<Dial> dial) {
-  transport::ClientOptions options = transport::dial_as(credentials_, kForwardTimeout);
+  transport::ClientOptions options = transport::dial_as(credentials_, kForwardTimeout, timeouts_);
+  options.handshake_timeout_min = transport::kPatientHandshake;
   std::string address = dial->address;
   Result<std::unique_ptr<transport::RpcClient>> client =
       co_await transport::RpcClient::connect(loop_, std::move(address), std::move(options));

@@ -47,6 +47,7 @@ class Forwarder : public std::enable_shared_from_this<Forwarder> {
 
   asio::any_io_executor loop_;
   pki::NodeCredentials credentials_;
+  transport::SharedTimeouts timeouts_;
   std::shared_ptr<Dial> dial_;  // the latest, or null if none
 };
 

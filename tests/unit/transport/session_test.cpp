@@ -7,6 +7,8 @@
 #include <boost/asio/redirect_error.hpp>
 #include <boost/asio/this_coro.hpp>
 #include <map>
+#include <set>
+#include <thread>
 
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
@@ -32,8 +34,12 @@ struct Stage {
   bool removed = false;
   raft::Generation group{1};                  // what the manager says
   std::vector<raft::Generation> generations;  // for the node to persist
+  int redirects = 0;  // how often the manager will still say that there is no leader
+  std::set<uint64_t> connections_asked;  // the ranges of request ids, one for each connection
+  std::chrono::milliseconds connect_timeout = std::chrono::minutes(1);
   bool gap_once = false;
   bool fail_status = false;
+  std::function<void()> on_accept;
   int sessions = 0;
   int beats = 0;
   int streams = 0;
@@ -60,10 +66,22 @@ struct Stage {
     ServerOptions options = world.server_options();
     options.credentials = manager;
     options.removed = [this](model::NodeId) { return removed; };
+    options.is_manager_address = [this](const std::string&) {
+      if (on_accept) on_accept();
+      return false;
+    };
     server = std::make_unique<RpcServer>(world.loop.get_executor(), std::move(options));
     server->handle_stream(
         Method::session,
         [this](Caller caller, std::string payload, ItemSink& sink) -> asio::awaitable<Status> {
+          connections_asked.insert(caller.request_id >> 24);
+          if (redirects > 0) {
+            --redirects;
+            rpc::SessionItem redirect;
+            redirect.set_elsewhere(true);
+            redirect.set_generation(group.value);
+            co_return co_await sink.send(redirect.SerializeAsString());
+          }
           std::string item = open_session(caller, payload);
           SKEP_CO_TRY(co_await sink.send(std::move(item)));
           co_await wait_for_cancel();
@@ -149,7 +167,7 @@ struct Stage {
     options.description.hostname = "first";
     options.pause_min = std::chrono::milliseconds(5);
     options.pause_max = std::chrono::milliseconds(20);
-    options.connect_timeout = std::chrono::minutes(1);
+    options.connect_timeout = connect_timeout;
     agent::SessionEvents events;
     events.on_assignments = [this](const AssignmentSet& set) { sets.push_back(set); };
     events.on_node = [this](const model::Node& row) { rows.push_back(row); };
@@ -204,6 +222,18 @@ TEST_CASE_METHOD(Stage,
   world.until([&] { return sets.size() == 2 && states.size() == 1; });
   CHECK(sessions == 2);
   CHECK(connections == std::vector<bool>{true, false, true});
+}
+
+// Regression: the handshakes of nodes that looked for a leader kept slow managers from electing one.
+TEST_CASE_METHOD(Stage, "a slow manager without a leader is asked again on the same connection") {
+  redirects = 3;
+  static constexpr std::chrono::milliseconds kSlowAnswer{400};
+  connect_timeout = kSlowAnswer / 2;
+  on_accept = [] { std::this_thread::sleep_for(kSlowAnswer); };  // delays the handshake
+  const auto session = start_session();
+  world.until([&] { return session->connected(); });
+  CHECK(redirects == 0);
+  CHECK(connections_asked.size() == 1);
 }
 
 // Regression: a node waited for each manager in turn, and missed its first lease at a new leader.
