@@ -87,6 +87,9 @@ class Peers::Lane : public std::enable_shared_from_this<Lane> {
   void start() { async::spawn(shared_->loop, run(), shared_from_this()); }
 
   void add(std::string message) {
+    // Raft repeats a chunk that isn't acknowledged soon, and sends one more for each reply. Only the
+    // newest is needed. If all were queued, a slow peer would get ever more copies of each.
+    if (method_ == Method::snapshot) clear();
     if (queue_.size() >= kQueueMessagesMax || queued_ + message.size() > kQueueBytesMax) return;
     queued_ += message.size();
     queue_.push_back(std::move(message));
@@ -127,6 +130,10 @@ class Peers::Lane : public std::enable_shared_from_this<Lane> {
     return (!queue_.empty() || probing_) && (!asking_ || unacked_bytes_ < kUnansweredBytesMax);
   }
   std::string take_batch();
+  void clear() {
+    queue_.clear();
+    queued_ = 0;
+  }
   void note(Status outcome);
   void note_generation(const std::string& answer);
   bool over() const { return stopped_ || shared_->stopped; }
@@ -170,8 +177,7 @@ asio::awaitable<void> Peers::Lane::run() {
     client_.reset();
     lost_.reset();
     asking_ = false;
-    queue_.clear();
-    queued_ = 0;
+    clear();
     std::uniform_int_distribution<int64_t> draw(kPauseMin.count() / 2, pause_.next().count());
     const milliseconds time(draw(shared_->random));
     const auto until = base::mono_now() + time;

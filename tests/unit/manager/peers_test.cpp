@@ -58,6 +58,15 @@ TEST_CASE_METHOD(TwoPeers, "messages arrive, with snapshot chunks on a separate 
   CHECK_FALSE(peers.reachable(raft::RaftId{3}));
 }
 
+// Regression: a slow peer got every copy, and each of its replies made raft send one more.
+TEST_CASE_METHOD(TwoPeers, "a chunk that raft repeats while it is still queued is sent once") {
+  peers.set_addresses({{raft::RaftId{2}, place()}});
+  raft::SnapshotChunk piece{{{4}, {3}, {}}, 0, std::make_shared<const std::string>("x"), 1, true};
+  for (int i = 0; i < 20; ++i) peers.send(message(2, piece));
+  until([&] { return batches > 0; });
+  CHECK_FALSE(reaches([&] { return batches > 1; }, std::chrono::milliseconds(200)));
+}
+
 TEST_CASE_METHOD(TwoPeers, "a snapshot's connection is closed once it is idle") {
   const auto descriptors = [] {
     return std::distance(std::filesystem::directory_iterator("/proc/self/fd"), {});
