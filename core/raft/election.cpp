@@ -15,7 +15,8 @@
 // candidate adds one to a count of recent elections, and a leader that lasts reduces it again. A
 // planned transfer doesn't count. The other members take the count from the term's messages. With
 // one timeout for all, a leader that is cut off still steps down before the others replace it
-// (docs/internals/decisions/0146).
+// (docs/internals/decisions/0146). A candidate that knows that the others are slow goes to the
+// longest timeout at once, instead of losing several leaders on the way.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <tuple>
@@ -30,7 +31,8 @@ uint64_t Raft::timeout_factor() const {
 }
 
 void Raft::count_election() {
-  recent_elections_ = std::min(recent_elections_ + 1, kRecentElectionsMax);
+  recent_elections_ =
+      peers_slow_ ? kRecentElectionsMax : std::min(recent_elections_ + 1, kRecentElectionsMax);
 }
 
 // Shortens the timeout again if this leader has lasted long enough. Requires: this member leads.

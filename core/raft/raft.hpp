@@ -53,6 +53,8 @@ class Raft {
   // Processes one input, and returns the work for the caller to do. Requires: `now` never
   // decreases.
   Output step(Input input, Tick now);
+  // While this is set, an election that this member starts has the longest timeout at once.
+  void set_peers_slow(bool slow) { peers_slow_ = slow; }
   // The caller may omit the input TimePassed before this tick, and must give it at every tick from
   // then on. The tick may be in the past, and each step may change it.
   Tick idle_until() const;
@@ -201,6 +203,7 @@ class Raft {
   Epoch epoch_;
   Tick persist_asked_at_;
   uint64_t recent_elections_ = 0;     // at most kRecentElectionsMax; not persisted
+  bool peers_slow_ = false;           // see set_peers_slow()
   std::optional<RaftId> granted_to_;  // a vote whose reply waits for the disk
   std::optional<Arrival> arrival_;
   // Each member's disk id (incarnation), as seen in its messages. Used if the log lacks that id.

@@ -73,6 +73,7 @@ Result<std::string> GroupHandlers::take_messages(const transport::Caller& caller
       peers_.learn(message.from, request.address());
       queue_.learn_time(message, {request.time_ns()}, {request.time_index()});
     }
+    queue_.member().set_peers_slow(peers_.most_are_slow());
     queue_.member().receive(std::move(message));
     if (alive.expired()) return manager_stopping();
   }

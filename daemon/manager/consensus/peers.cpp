@@ -392,6 +392,11 @@ bool Peers::reachable(raft::RaftId member) const {
   return link != links_.end() && link->second->messages->reachable();
 }
 
+bool Peers::most_are_slow() const {
+  const auto is_slow = [](const auto& link) { return link.second->messages->slack().count() > 0; };
+  return 2 * std::ranges::count_if(links_, is_slow) > std::ssize(links_);
+}
+
 void Peers::set_credentials(pki::NodeCredentials credentials) {
   shared_->options.credentials = std::move(credentials);
   shared_->tls = std::make_shared<transport::TlsCache>();

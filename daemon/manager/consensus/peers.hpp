@@ -67,6 +67,9 @@ class Peers {
   void probe(raft::RaftId member);
   // Whether the member acknowledged its last batch, at most a few seconds ago.
   bool reachable(raft::RaftId member) const;
+  // Whether more than half of the members that were contacted have answered late within the last
+  // minute. A single one may only have been paused.
+  bool most_are_slow() const;
 
   // Replaces this manager's TLS credentials, and makes all connections to peers redial with them.
   void set_credentials(pki::NodeCredentials credentials);

@@ -78,6 +78,7 @@ class RaftMember {
   // Proposes a log entry. The callback Events::committed or Events::dropped reports the outcome.
   void propose(raft::ProposalId id, std::string bytes);
   void receive(raft::Message message);
+  void set_peers_slow(bool slow) { raft_.set_peers_slow(slow); }  // see raft::Raft
   // Asks raft to transfer the leadership to `to`. If `to` is zero, raft chooses the successor.
   void transfer(raft::RaftId to);
   // Changes the raft group's members, and waits until the change is committed. Fails if raft drops

@@ -94,6 +94,16 @@ TEST_CASE("planned transfers of leadership don't lengthen the election timeout")
   CHECK(group.raft(1).timeout_factor() == 1);
 }
 
+TEST_CASE("members that know that they are slow get the longest timeout with one election") {
+  Group group = three_led_by_one();
+  for (uint64_t id = 1; id <= 3; ++id) group.raft(id).set_peers_slow(true);
+  group.run(2 * kElectionTicksMax);
+  CHECK(group.raft(1).timeout_factor() == 1);  // a leader can't be sure that its followers hear it
+  group.dropped_by_the_network = cut_off(1);
+  REQUIRE(group.run_until([&] { return group.raft(2).is_leader() || group.raft(3).is_leader(); }));
+  for (const uint64_t id : {2u, 3u}) CHECK(group.raft(id).timeout_factor() == 8);
+}
+
 TEST_CASE("the election timeout returns to its usual length under a leader that lasts") {
   Group group = three_after_many_elections();
   group.run((8 + 4 + 2) * kElectionTicksMin * kTimeoutsToForgetElection + 2 * kHeartbeatTicks);
