@@ -100,7 +100,7 @@ tests_without_root() {
 node_tests() {
   install_missing "$node_test_packages$client_packages"
   build_in_units
-  build "${programs[@]}" tests/support/fakes/{clock,disk,plugins,storage}/all
+  build "${programs[@]}" tests/support/fakes/{clock,disk,plugins,storage,tls}/all
   fetch_docker_client
   fetch_sshd
   python3 tests/support/apps/base_layer.py
