@@ -3,7 +3,8 @@
 #
 # A playground uses machine-wide names: in /run, for its folder and among the cgroups. The command gets a private copy
 # of each, and its own PID and network namespaces. So tests run side by side and beside a demo, and one that is killed
-# leaves no process and no mount. Without root the command runs as it is. The exit status is the command's.
+# leaves no process and no mount. Nor does it see the machine's other programs and settings (hide.sh).
+# Without root the command runs as it is. The exit status is the command's.
 # SPDX-License-Identifier: Apache-2.0
 set -euo pipefail
 ((EUID == 0)) || exec "$@"
@@ -66,6 +67,11 @@ case $1 in
     leave_root_cgroup
     mount -t tmpfs -o mode=755 run /run
     ip link set lo up
+    unset "${!DOCKER_@}" "${!COMPOSE_@}" "${!CONTAINERD_@}" "${!RCLONE_@}" "${!RESTIC_@}" SKEP_HOST SSH_AUTH_SOCK \
+      XDG_{CONFIG_HOME,RUNTIME_DIR} {http,https,all}_proxy {HTTP,HTTPS,ALL}_PROXY
+    source "$(dirname "$0")/hide.sh"
+    hide_other_software
+    hide_other_docker_clients
     export SKEP_PLAYGROUND_DIR=$2/playground
     trap 'kill_and_thaw /sys/fs/cgroup/freezer || true' EXIT
     "${@:3}"  # not exec: the first process must reap the orphans

@@ -219,9 +219,13 @@ unpack_sources() {
   done
 }
 
-# Only the client is unpacked; no Docker daemon is installed. Tests have no network to fetch it themselves.
+# Unpacks Debian 13's client, unless the machine's will do. Tests have no network to fetch it themselves.
 fetch_docker_client() {
-  type -P docker >/dev/null || unpack $docker_package docker-cli ||
+  local place=out/docker-cli
+  source tests/support/hide.sh
+  is_current_docker docker || is_current_docker $place/usr/bin/docker ||
+    { tools/sysroot.sh trixie "$(dpkg --print-architecture)" $place docker-cli >&2 &&
+      install -Dt $place/usr/bin $place/root/usr/bin/docker; } ||
     echo "dev: can't fetch the docker client; what needs it is skipped" >&2
 }
 
@@ -292,6 +296,8 @@ fetch_kernel_for() {
 # Installing docker.io would start a dockerd on this machine.
 fetch_dockerd() {
   install_missing 'a dockerd to compare with: libdevmapper1.02.1'
+  # The nodes run the client that belongs to this dockerd. Debian 13 has it in a package of its own.
+  [[ $docker_package == docker.io ]] || fetch_firewalls $docker_package
   fetch_docker_client
   unpack docker.io dockerd && unpack iptables iptables || echo "dev: can't fetch dockerd; its side is skipped" >&2
 }

@@ -7,6 +7,7 @@ import os
 import pytest
 
 from harness import BUSYBOX, DOCKER, FROM_OUTSIDE, HTTPD, TREE, Matching, background, curl, eventually, node1, node2, run
+from sshd import HIDE_DOCKER
 
 pytestmark = pytest.mark.cluster(2)
 WORK = node1.folder / "access"  # has each user's context as NAME.tar, and its certificates in NAME/
@@ -65,7 +66,7 @@ def test_the_client_works_over_ssh(web):
     (WORK / "ssh").write_text(f"""#!/bin/sh
         while [ "$1" != server ]; do shift; done
         shift
-        PATH={TREE}/packaging:$PATH SKEP_HOST={node1.socket} exec sh -c "$*"
+        PATH={TREE}/packaging:$PATH SKEP_HOST={node1.socket} exec unshare -m bash -c "{HIDE_DOCKER} && $*"
         """)
     (WORK / "ssh").chmod(0o755)
     assert node1.pipeline(f"unset DOCKER_HOST; echo in | PATH={WORK}:$PATH docker -H ssh://server exec -i {web} cat") == "in"

@@ -9,18 +9,11 @@ command_folder=$(dirname "$SKEP")
 own_steps=yes
 source "$tree/tests/nodes/manual/walkthrough_body.sh"
 
-# Types a line about cluster volumes at node 1. Docker's client knows them from version 23 on.
-type_new() {
-  local program=$program
-  [[ $("$program" --version) != 'Docker version 20.'* ]] || program=$SKEP
-  type 1 "$@"
-}
-
 # The default grace is 30 s. Node 1 is the only manager, so it must not die.
 follow_its_task() {
   local htdocs=/usr/local/apache2/htdocs first
-  type_new volume create --driver rbd --scope single --sharing none --required-bytes 64M site >/dev/null
-  type_new service create -d --name my_web --publish 8080:80 --constraint node.role==worker \
+  type 1 volume create --driver rbd --scope single --sharing none --required-bytes 64M site >/dev/null
+  type 1 service create -d --name my_web --publish 8080:80 --constraint node.role==worker \
     --label skep.node-loss-grace=1s --mount type=cluster,source=site,target=$htdocs httpd:2.4.34 >/dev/null
   wait_until 60 says 'It works!' web 10.77.0.11:8080
   first=$(node_of my_web)
@@ -31,9 +24,9 @@ follow_its_task() {
 
   playground start "$first" >/dev/null
   wait_until 10 node_shows "$prefix$first +Ready +Active"
-  refuses 'in use' type_new volume rm site
+  refuses 'in use' type 1 volume rm site
   expect my_web type 1 service rm my_web
-  wait_until 60 type_new volume rm site
+  wait_until 60 type 1 volume rm site
 }
 
 for program in skep docker; do

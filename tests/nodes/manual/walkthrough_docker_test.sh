@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The walkthrough, typed with the stock docker command: the machine's own, or Debian's, which `./dev test` unpacks.
+# The walkthrough, typed with the stock docker command: the machine's own, or Debian 13's, which `./dev test` unpacks.
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/../../support/nodes/lib.sh"
 

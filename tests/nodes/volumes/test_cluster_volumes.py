@@ -16,7 +16,7 @@ from subprocess import STDOUT
 
 import pytest
 
-from harness import CEPH, DOCKER, Cluster, Matching, all_nodes, eventually, needs, node1, node2, node3, run, run_in
+from harness import CEPH, Cluster, Matching, all_nodes, eventually, needs, node1, node2, node3, run, run_in
 from recipes import EXAMPLES, deploy_example, push_postgres
 from traffic import OUTSIDE, replicas
 
@@ -36,17 +36,12 @@ volumes:
 soon = functools.partial(eventually, within_s=120)
 
 
-def docker(command, **options):
-    """Debian 12's client knows no cluster volumes, so skep takes its place."""
-    return (node1.skep if "version 20." in run(DOCKER, "--version") else node1.docker)(command, **options)
-
-
 def volume(name, flags="", **options):
-    docker(f"volume create -d rbd --scope single --sharing none --required-bytes 32M {flags} {name}", **options)
+    node1.docker(f"volume create -d rbd --scope single --sharing none --required-bytes 32M {flags} {name}", **options)
 
 
 def service(name, source, flags=""):
-    docker(f"service create -d --name {name} --constraint node.role==worker --label skep.node-loss-grace=1s "
+    node1.docker(f"service create -d --name {name} --constraint node.role==worker --label skep.node-loss-grace=1s "
            f"--restart-delay 1s --update-monitor 1s --mount type=cluster,target=/data,source={source} {flags} httpd")
 
 
@@ -137,7 +132,7 @@ def nothing_is_left(request):
         return
     node1.docker("service rm", *node1.docker("service ls -q").split())
     for name in node1.run("rbd ls").split():
-        soon(lambda: docker(f"volume rm {name}"))
+        soon(lambda: node1.docker(f"volume rm {name}"))
     soon(lambda: (node1.run("rbd ls"), node1.skep("volume ls -q -f driver=rbd"), fences()), ("", "", []))
     for node in all_nodes():
         assert not is_mapped(node)
@@ -150,25 +145,25 @@ def test_each_replica_takes_one_volume_of_a_group():
     service("db", "group:disks", "--replicas 3")
     runs("db", 2)
     waits("db", "Pending.*disks")
-    assert docker("volume ls --cluster") == Matching(r"^disk2 +disks +rbd +active +in use \(1 node\)")
+    assert node1.docker("volume ls --cluster") == Matching(r"^disk2 +disks +rbd +active +in use \(1 node\)")
     volume("disk3", "--group disks")
     runs("db", 3)
     for slot in "123":
         save(f"db.{slot}", slot)
-    assert "converged" in docker("service update --force --update-parallelism 0 db", stderr=STDOUT)
+    assert "converged" in node1.docker("service update --force --update-parallelism 0 db", stderr=STDOUT)
     assert [saved(f"db.{slot}") for slot in "123"] == ["1", "2", "3"]
 
 
 def test_a_paused_volume_keeps_its_task_and_a_drained_one_does_not():
     start_db("--sharing all")
-    docker("volume update --availability pause data")
+    node1.docker("volume update --availability pause data")
     service("late", "data")
     waits("late", "Pending.*pause")
     assert saved("db.1") == "one"
-    docker("volume update --availability drain data")
+    node1.docker("volume update --availability drain data")
     waits("db", "Pending.*drain")
     soon(lambda: is_mapped(node2) or is_mapped(node3), False)
-    docker("volume update --availability active data")
+    node1.docker("volume update --availability active data")
     runs("late")
     runs_on("db", *nodes_of("late"))
     assert saved("late.1") == "one"
@@ -219,20 +214,20 @@ def test_the_example_of_postgresql_survives_a_power_cut():
 def test_updates_keep_the_data_in_either_order():
     start_db()
     for order in ("stop-first", "start-first"):
-        docker(f"service update -d --force --update-order {order} --env-add ORDER={order} db")
+        node1.docker(f"service update -d --force --update-order {order} --env-add ORDER={order} db")
         soon(lambda: node1.exec("db.1", "echo $ORDER"), order)
         soon(lambda: node1.docker("service inspect -f {{.UpdateStatus.State}} db"), "completed")
         assert saved("db.1") == "one"
     old, new = old_and_new()
     drain(old, new, "one")
-    docker(f"service update -d --constraint-add node.hostname=={old.name} db")
+    node1.docker(f"service update -d --constraint-add node.hostname=={old.name} db")
     runs_on("db", old)
     assert saved("db.1") == "one"
 
 
 def test_a_volume_in_use_grows_is_copied_and_is_not_removed():
     _, new = start_db()
-    docker("volume rm data", fails="in use")
+    node1.docker("volume rm data", fails="in use")
     node1.skep("volume snapshot create data monday")
     assert "monday" in node1.skep("volume snapshot ls data")
     save("db.1", "two")
@@ -246,7 +241,7 @@ def test_a_volume_in_use_grows_is_copied_and_is_not_removed():
     node1.exec("db.1", fill, fails="No space")
     node1.skep("volume update --required-bytes 96M data")
     if "sys_resource" not in run("setpriv", "--dump"):  # without this capability ext4 grows only at its next mount
-        docker(f"service update -d --constraint-add node.hostname=={new.name} db")
+        node1.docker(f"service update -d --constraint-add node.hostname=={new.name} db")
         runs_on("db", new)
     soon(lambda: node1.exec("db.1", fill), "")
     assert saved("db.1") == "two"
@@ -254,7 +249,7 @@ def test_a_volume_in_use_grows_is_copied_and_is_not_removed():
 
 def test_a_task_writes_on_while_skepd_restarts():
     old, new = start_db()
-    docker("service update -d --label-add skep.node-loss-grace=5m db")
+    node1.docker("service update -d --label-add skep.node-loss-grace=5m db")
     task = node1.docker("service ps -q db")
     for node in (node1, old):
         node.playground("kill")

@@ -24,7 +24,9 @@ lay_packages() {
     cp /etc/{hosts,hostname,resolv.conf} etc/
     mount -t overlay -o lowerdir=/etc,upperdir=etc,workdir=work overlay /etc
     mount -t overlay -o lowerdir=usr:/usr overlay /usr
-    mount -t tmpfs log /var/log' - "$tree/out" "$2"
+    source "$3"
+    hide_other_software  # again, because the overlays show what isolated.sh has hidden
+    mount -t tmpfs log /var/log' - "$tree/out" "$2" "$tree/tests/support/hide.sh"
 }
 
 # ufw NODE ARGUMENTS...

@@ -26,7 +26,7 @@ BIN = pathlib.Path(SKEP).parent
 PLUGINS = BIN / "../lib/skep/plugins"
 DIR = os.environ.get("SKEP_PLAYGROUND_DIR", "/var/tmp/skep-test")
 PREFIX = os.environ.get("SKEP_PLAYGROUND_PREFIX", "node")
-# `./dev test` unpacks the client if the machine has none.
+# `./dev test` unpacks the client if the machine has no current one.
 DOCKER = shutil.which("docker") or TREE / "out/docker-cli/usr/bin/docker"
 # The playground's images. Both are busybox; the first serves /who on port 80.
 HTTPD = "httpd:2.4.34"

@@ -8,7 +8,7 @@
 set -euo pipefail
 
 tree=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
-PATH+=:$tree/out/docker-cli/usr/bin  # where `./dev test` unpacks the client if the machine has none
+PATH+=:$tree/out/docker-cli/usr/bin  # where `./dev test` unpacks the client if the machine has no current one
 SKEP=${SKEP:-$tree/out/bin/skep}
 SKEP_PLAYGROUND_DIR=${SKEP_PLAYGROUND_DIR:-/var/tmp/skep-test}
 SKEP_PLAYGROUND_PREFIX=${SKEP_PLAYGROUND_PREFIX:-node}
