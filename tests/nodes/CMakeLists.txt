@@ -2,17 +2,18 @@
 set(here ${CMAKE_CURRENT_SOURCE_DIR})
 set(pytest /usr/bin/python3 -B -m pytest)
 
-# SUBJECT/test_NAME.py becomes nodes_NAME with its unmarked tests, and endurance_NAME with those that have that mark.
+# SUBJECT/test_NAME.py becomes nodes_NAME with the tests of the first tier, and endurance_NAME with the others.
+set(first_tier "daily or not endurance")
 file(GLOB files CONFIGURE_DEPENDS */test_*.py)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${files})
 foreach(file ${files})
   string(REGEX REPLACE ".*/test_(.*)\\.py$" "\\1" name ${file})
   file(READ ${file} text)
-  if(NOT text MATCHES "\npytestmark = [^\n]*mark\\.endurance")
-    skep_isolated_test(nodes_${name} 900 ${pytest} -m "not endurance" ${file})
+  if(text MATCHES "mark\\.daily" OR NOT text MATCHES "\npytestmark = [^\n]*mark\\.endurance")
+    skep_isolated_test(nodes_${name} 900 ${pytest} -m ${first_tier} ${file})
   endif()
   if(text MATCHES "mark\\.endurance")
-    skep_isolated_test(endurance_${name} 1200 ${pytest} -m "endurance or aftermath" ${file})
+    skep_isolated_test(endurance_${name} 1200 ${pytest} -m "aftermath or not (${first_tier})" ${file})
     skep_tier(endurance endurance_${name})
   endif()
 endforeach()
@@ -31,8 +32,8 @@ set_tests_properties(endurance_volume_rbd PROPERTIES PROCESSORS 2 TIMEOUT 2400)
 foreach(name confinement oci_runtimes service_settings standalone streams)
   file(GLOB file */test_${name}.py)
   skep_isolated_test(crun_${name} 900 ${CMAKE_SOURCE_DIR}/tests/support/with_crun.sh ${pytest} ${file})
+  skep_tier(endurance crun_${name})
 endforeach()
-skep_tier(endurance crun_confinement crun_service_settings crun_standalone crun_streams)
 
 # The walkthrough.
 skep_isolated_test(walkthrough_docker 600 bash ${here}/manual/walkthrough_docker_test.sh)
@@ -64,6 +65,16 @@ skep_isolated_test(release_archive 600 ${pytest} ${here}/machines/release_archiv
 skep_isolated_test(release_upgrade 1800 ${pytest} ${here}/machines/release_upgrade.py)
 skep_tier(release release_archive release_upgrade)
 set_tests_properties(release_upgrade PROPERTIES RUN_SERIAL ON)  # no request may fail
+
+# The table of features in ../README.md names only tests of the first tier.
+get_directory_property(tests TESTS)
+foreach(test ${tests})
+  get_test_property(${test} LABELS tier)
+  if(NOT tier)
+    list(APPEND daily_tests ${test})
+  endif()
+endforeach()
+add_test(NAME feature_table COMMAND /usr/bin/python3 -B ${here}/feature_table.py ${first_tier} ${daily_tests})
 
 # The skepd that release_upgrade upgrades to: the same libraries, with an invented feature level.
 add_executable(skepd-next ${CMAKE_SOURCE_DIR}/daemon/main.cpp ${CMAKE_SOURCE_DIR}/tests/support/fakes/next_level.cpp)

@@ -61,7 +61,7 @@ links and images that unit tests make: iproute2 busybox-static
 '
 node_test_packages="
 $run_packages
-tests on real nodes: python3-pytest jq tmux $bpftool_package gcc
+tests on real nodes: python3-pytest python3-selenium jq tmux $bpftool_package gcc
 the CSI plugin of the tests: python3-grpcio python3-protobuf e2fsprogs
 backups as stock tar reads and writes them: zstd
 skep over ssh, and the libraries of the unpacked sshd: openssh-client libwrap0
@@ -295,11 +295,11 @@ fetch_kernel_for() {
 
 # Installing docker.io would start a dockerd on this machine.
 fetch_dockerd() {
-  install_missing 'a dockerd to compare with: libdevmapper1.02.1'
+  install_missing 'the unpacked dockerd: libdevmapper1.02.1'
   # The nodes run the client that belongs to this dockerd. Debian 13 has it in a package of its own.
   [[ $docker_package == docker.io ]] || fetch_firewalls $docker_package
   fetch_docker_client
-  unpack docker.io dockerd && unpack iptables iptables || echo "dev: can't fetch dockerd; its side is skipped" >&2
+  unpack docker.io dockerd && unpack iptables iptables || echo "dev: can't fetch dockerd; what needs it is skipped" >&2
 }
 
 # Installing Podman would enable its services.

@@ -53,11 +53,11 @@ run_tests() {
 usual_tests() {
   local all=$1 later_tiers='endurance|release'
   [[ -z $all ]] || later_tiers=release
-  later_packages=$node_test_packages${all:+$client_packages$ceph_packages} build
+  later_packages=$node_test_packages$browser_packages${all:+$client_packages$ceph_packages} build
   begin_tests
   fetch_docker_client
   fetch_sshd
-  fetch_crun
+  fetch_dockerd
   fetch_peer traefik traefik=3.7
   fetch_peer compose docker-compose
   fetch_checkers
@@ -68,12 +68,11 @@ usual_tests() {
     fetch_node_peer testcontainers 11.14.0 2026-12-01  # 12.2 needs Node.js 22
     install_missing 'firewalld on a node: dbus-daemon python3-dbus python3-gi'
     fetch_firewalls ufw firewalld python3-firewall python3-nftables
-    fetch_dockerd
+    fetch_crun
     fetch_builders
     fetch_prometheus
     fetch_peer seaweedfs seaweedfs=4 weed
     python3 -B tests/support/apps/wordpress.py
-    install_missing "$browser_packages"
     install_missing "$site_packages"
     install_missing "sanitizers: libclang-rt-$clang-dev llvm-$clang"
     when_idle build_both_sanitized >out/sanitized.log 2>&1 &

@@ -15,7 +15,7 @@ from harness import HTTPD, PREFIX, Node, eventually, node1, node2
 from traffic import (OUTSIDE, OUTSIDE_ADDRESS, address_of, converged, get, namespace_of, remove_everything, replicas,
                      request, socket_in, wait_for_nodes)
 
-pytestmark = pytest.mark.cluster(2)
+pytestmark = [pytest.mark.cluster(2), pytest.mark.endurance]
 
 
 def create(name, options, node=None):

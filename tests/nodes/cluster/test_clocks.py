@@ -5,37 +5,17 @@ Each skepd gets its clock from tests/support/fakes/clock. The machine's own cloc
 SPDX-License-Identifier: Apache-2.0
 """
 import datetime
-import pathlib
 import re
-import shutil
 import ssl
-import struct
 import time
 
 import pytest
 
-from harness import BUSYBOX, DIR, TREE, eventually, run
+from clocks import DAY_S, preload_clock, set_clock
+from harness import BUSYBOX, eventually, run
 
 pytestmark = pytest.mark.endurance
-DAY_S = 86400
 IN_1970 = 1 - time.time() / DAY_S  # days from today
-LIBRARY = TREE / "out/build/tests/support/fakes/clock/skep_wrong_clock.so"
-
-
-def preload_clock():
-    """Makes each skepd that starts from now on obey set_clock()."""
-    skepd = pathlib.Path(DIR) / "bin/skepd"
-    library = shutil.copy(LIBRARY, skepd.parent)
-    real = skepd.rename(skepd.with_suffix(".real"))
-    skepd.write_text(f'#!/bin/bash\nLD_PRELOAD={library} SKEP_CLOCK_OFFSET=${{2%/*}}/clock exec -a skepd {real} "$@"\n')
-    skepd.chmod(0o755)
-
-
-def set_clock(node, days):
-    """Takes effect at once. The file is mapped, so it must keep its size."""
-    (node.folder / "clock").touch()
-    with open(node.folder / "clock", "r+b") as file:
-        file.write(struct.pack("q", int(days * DAY_S)))
 
 
 def restart(nodes, days):
@@ -165,6 +145,7 @@ def test_wrong_clocks_at_init_and_join_leave_no_mark(with_clocks, clocks):
     run("openssl", "verify", "-CAfile", root, root)
 
 
+@pytest.mark.daily
 def test_an_idle_leader_runs_a_scheduled_job_once_after_a_jump_and_once_after_an_outage(with_clocks):
     manager, = with_clocks(0)
     hour = (time.gmtime().tm_hour + 12) % 24

@@ -11,6 +11,8 @@ import pytest
 from harness import HTTPD, eventually, node1, node2, node3, node4, run
 from traffic import converged
 
+pytestmark = pytest.mark.endurance
+
 
 def scale(manager, count):
     manager.skep(f"service scale -d web={count}")
@@ -21,7 +23,6 @@ def tokens(manager):
     return manager.get("/swarm")["JoinTokens"]
 
 
-@pytest.mark.endurance
 def test_the_last_manager_forces_a_new_cluster_and_everything_keeps_running(new_cluster):
     new_cluster(4)[1].promote(node2, node3)
     node1.skep(f"service create -d --name web --replicas 8 {HTTPD}")

@@ -1,6 +1,6 @@
 """runc and crun look alike to a user, and a node can change between them.
 
-ctest runs this file twice: with the machine's own runtime, and under tests/support/with_crun.sh.
+ctest runs this file twice: with runc, and under tests/support/with_crun.sh.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -11,7 +11,7 @@ import pytest
 
 from harness import BUSYBOX, HTTPD, eventually, node1
 
-pytestmark = pytest.mark.cluster(1)
+pytestmark = [pytest.mark.cluster(1), pytest.mark.endurance]
 
 
 def start(name):

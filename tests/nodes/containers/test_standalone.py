@@ -7,7 +7,7 @@ import pytest
 from harness import BUSYBOX, Matching, after, eventually, node1
 from traffic import create
 
-pytestmark = pytest.mark.cluster(1)
+pytestmark = [pytest.mark.cluster(1), pytest.mark.endurance]
 PIDS_MAX = "cd /sys/fs/cgroup; cat pids.max 2>/dev/null || cat pids/pids.max"
 
 

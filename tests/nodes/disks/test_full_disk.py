@@ -9,6 +9,7 @@ import pytest
 
 from harness import BUSYBOX, eventually
 
+pytestmark = pytest.mark.endurance
 CREATE = "service create -d --stop-signal KILL --restart-delay 100ms"
 
 
@@ -68,7 +69,6 @@ def test_a_service_that_keeps_the_only_managers_disk_full_can_be_saved_and_remov
     assert node.docker("exec db cat /data/file") == "rows"
 
 
-@pytest.mark.endurance
 def test_a_disk_without_inodes_counts_as_full_and_its_tasks_wait(new_cluster):
     node = new_cluster(1)[1]
     use_small_disk(node, "size=4g,nr_inodes=3000")
@@ -86,7 +86,6 @@ def test_a_disk_without_inodes_counts_as_full_and_its_tasks_wait(new_cluster):
     eventually(lambda: node.tasks("job", "complete"))
 
 
-@pytest.mark.endurance
 def test_a_nearly_full_node_restarts_its_database_and_runs_global_jobs_but_is_chosen_last(new_cluster):
     manager, worker = cluster = new_cluster(2)
     manager.docker(f"{CREATE} --name db --constraint node.role==worker --mount source=db,target=/db {BUSYBOX} sleep 900")

@@ -6,7 +6,8 @@ import json
 
 import pytest
 
-from harness import HTTPD, Matching, curl, eventually
+from acme import Pebble, create_site, point, served
+from harness import HTTPD, Matching, curl, eventually, needs
 from sites import PROXY, Sites
 
 
@@ -46,3 +47,16 @@ def test_a_deploy_ends_with_its_urls_and_fails_on_a_wrong_port(node):
     [task] = node.tasks("shop_web")
     node.exec(task["Status"]["ContainerStatus"]["ContainerID"], "busybox httpd -p 82")
     eventually(lambda: "listen" not in node.skep("https ls"))
+
+
+@needs("pebble", "uacme")
+def test_a_label_gets_a_certificate_from_a_ca_and_it_renews_itself(new_cluster, tmp_path):
+    (node,) = new_cluster(1)
+    node.skep("network create -d overlay sites")
+    point("shop.example.com", node.address)
+    with Pebble(tmp_path, node, life_s=21) as ca:  # it is renewed after two thirds of that
+        node.skep(f"https setup --agree-tos {ca.flags}")
+        create_site(node, "shop", "shop.example.com")
+        first = served("shop.example.com", ca.root)
+        second = served("shop.example.com", ca.root, other_than=first)
+        assert ca.issued().index(first) < ca.issued().index(second)

@@ -17,8 +17,8 @@ import pytest
 from firewalls import IPTABLES, firewalls, needs_packages
 from harness import DIR, SKEP, TREE, eventually, node1, node2, run
 
-PACKAGES = ("builders/buildah", "builders/podman", "builders/conmon")
-pytestmark = [pytest.mark.cluster(2), pytest.mark.endurance, needs_packages(*PACKAGES, *IPTABLES, "dockerd")]
+pytestmark = [pytest.mark.cluster(2), pytest.mark.endurance, needs_packages(*IPTABLES, "dockerd")]
+with_builders = needs_packages("builders/buildah", "builders/podman", "builders/conmon")
 DOCKERFILE = """FROM scratch
 COPY busybox large /
 ARG WORD
@@ -82,7 +82,8 @@ def in_task(service, command):
     return node1.skep(f"exec {service}.1 /busybox sh -c", command)
 
 
-@pytest.mark.parametrize("builder", ["buildah", "podman", "docker"])
+@pytest.mark.parametrize("builder", [pytest.param("buildah", marks=with_builders), pytest.param("podman", marks=with_builders),
+                                     pytest.param("docker", marks=pytest.mark.daily)])
 def test_a_second_deploy_sends_only_the_layers_that_changed(relay, builder):
     node1.run("ln -sf", "/run/dockerd.sock" if builder == "docker" else node1.socket, "/run/docker.sock")
     project = Project(relay, builder, """{a: {deploy: {placement: {constraints: [node.role==worker]}}, build: {args: [WORD=text],
@@ -103,6 +104,7 @@ def test_a_second_deploy_sends_only_the_layers_that_changed(relay, builder):
     node1.skep("stack rm", builder)
 
 
+@with_builders
 def test_a_layer_that_the_manager_has_damaged_is_sent_again(relay):
     project = Project(relay, "damaged", "{a: {build: ., scale: 0}}", "buildah")
     project.deploy("--builder=buildah")
@@ -113,6 +115,7 @@ def test_a_layer_that_the_manager_has_damaged_is_sent_again(relay):
     node1.skep("service scale damaged_a=1")
 
 
+@with_builders
 def test_an_image_is_built_after_its_base_and_with_a_secret(relay):
     project = Project(relay, "based", r"""
   a:
@@ -130,6 +133,7 @@ secrets: {word: {file: text}}""", "buildah")
     assert in_task("based_a", "/busybox cat /copy") == "one"
 
 
+@with_builders
 def test_nothing_is_stored_if_a_build_fails(relay):
     project = Project(relay, "failing", "{a: {build: .}, b: {build: {target: nope}}}", "buildah")
     project.deploy("--builder=buildah", fails="can't build failing-b")
@@ -139,6 +143,7 @@ def test_nothing_is_stored_if_a_build_fails(relay):
     Project(relay, "foreign", "{a: {build: {platforms: [linux/s390x]}}}").deploy(fails="no node can run foreign-a")
 
 
+@with_builders
 @pytest.mark.skipif(platform.machine() != "x86_64", reason="it needs `setarch i686`")
 @pytest.mark.parametrize("builder", ["podman", "unix:///run/dockerd.sock"])
 def test_images_are_built_for_the_platforms_of_the_nodes_that_may_run_them(relay, builder):

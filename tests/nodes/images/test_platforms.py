@@ -14,7 +14,8 @@ from harness import DIR, SKEP, containing, eventually, node1, node2, run
 from image_archives import for_platforms
 from images import REGISTRY, Repository
 
-pytestmark = [pytest.mark.cluster(2), pytest.mark.skipif(platform.machine() != "x86_64", reason="it needs `setarch i686`")]
+pytestmark = [pytest.mark.cluster(2), pytest.mark.endurance,
+              pytest.mark.skipif(platform.machine() != "x86_64", reason="it needs `setarch i686`")]
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -52,7 +53,6 @@ def test_each_node_fetches_and_runs_its_own_platform_of_a_pushed_archive():
     assert len(node2.shell("ctr -n k8s.io content ls -q").split()) == 4  # a manifest, a config and two layers
 
 
-@pytest.mark.endurance
 def test_platforms_are_pushed_one_by_one_and_a_new_version_keeps_none_of_the_old():
     node1.promote(node2)
     push("--append web", "one", "386", fails="push its first platform without --append")
@@ -75,7 +75,6 @@ def test_platforms_are_pushed_one_by_one_and_a_new_version_keeps_none_of_the_old
     wait_for_build(node2, "web", "386 two")
 
 
-@pytest.mark.endurance
 def test_every_client_pins_a_registrys_index_with_its_platforms():
     repository = Repository(REGISTRY, "pi")
     manifests = [repository.image(*target.split("/"), {}, [repository.layer({"/a": target})])

@@ -9,6 +9,8 @@ import pytest
 
 from harness import BUSYBOX, HTTPD, curl, eventually, node1, node2, node3
 
+pytestmark = pytest.mark.endurance
+
 
 def database(name, saving_s=0.3, image=BUSYBOX):
     """The options, image and command of a program that notes its starts and its clean stops in /data/log."""
@@ -41,7 +43,6 @@ def test_a_shutdown_loses_no_request_and_no_data(new_cluster, load):
     assert node2.inspect("alone")["RestartCount"] == 0
 
 
-@pytest.mark.endurance
 def test_managers_shut_down_in_turn_at_once_and_without_a_quorum(new_cluster, load):
     cluster = new_cluster(3)
     node1.promote(node2, node3)
@@ -79,7 +80,6 @@ def test_managers_shut_down_in_turn_at_once_and_without_a_quorum(new_cluster, lo
     assert not node1.tasks("db", "failed")
 
 
-@pytest.mark.endurance
 def test_a_node_that_shut_down_after_the_managers_is_taken_to_be_rebooting(new_cluster):
     """tests/script/shutdown/unheard_with_data.txt shows how long its tasks then wait."""
     new_cluster(2)

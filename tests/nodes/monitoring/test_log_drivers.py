@@ -9,7 +9,7 @@ import pytest
 
 from harness import BUSYBOX, Matching, after, eventually, needs, node1, run
 
-pytestmark = [pytest.mark.cluster(1), needs("/lib/systemd/systemd-journald")]
+pytestmark = [pytest.mark.endurance, pytest.mark.cluster(1), needs("/lib/systemd/systemd-journald")]
 STACK = """
 version: "3.8"
 services:
@@ -74,7 +74,6 @@ def test_a_server_that_is_down_is_shown_and_gets_everything_when_it_is_up():
     node1.shell("systemd-cat sleep 600 </dev/null >/dev/null 2>&1 &")  # without an open stream it ends after 30 s of silence
 
 
-@pytest.mark.endurance
 @after(test_a_server_that_is_down_is_shown_and_gets_everything_when_it_is_up)
 def test_lines_flow_without_skepd_and_the_error_is_withdrawn():
     container, skepd = node1.inspect("logs_journal.1"), node1.pid()

@@ -175,6 +175,7 @@ def test_a_terminal_on_another_node_takes_keys_and_follows_the_window(page):
     node1.skep("service rm far")
 
 
+@pytest.mark.daily
 def test_an_image_is_changed_and_rolled_back(page):
     before = spec()
     page.go("services/web")

@@ -10,7 +10,7 @@ import pytest
 from harness import BUSYBOX, after, eventually, node1, node2, node3
 from traffic import get
 
-pytestmark = pytest.mark.cluster(3)
+pytestmark = [pytest.mark.cluster(3), pytest.mark.endurance]
 
 
 def serve(name, options, node=node3):
@@ -86,7 +86,6 @@ def test_links_ranges_of_ports_and_shared_namespaces_work():
     assert node3.docker("network inspect -f '{{.Driver}} {{range .Containers}}{{.Name}}{{end}}' none") == "null apart"
 
 
-@pytest.mark.endurance
 @after(test_links_ranges_of_ports_and_shared_namespaces_work)
 def test_bridges_outlast_skepd_and_a_power_cut_until_they_are_pruned():
     node3.playground("kill")
@@ -123,7 +122,6 @@ def test_a_workers_container_joins_an_attachable_overlay():
     node1.docker(f"run --rm --network mesh --ip 10.78.0.99 {BUSYBOX} true", fails="not free")
 
 
-@pytest.mark.endurance
 @after(test_a_workers_container_joins_an_attachable_overlay)
 def test_a_node_that_was_down_finds_its_addresses_taken():
     """The container that didn't choose its own address gets another."""

@@ -82,6 +82,7 @@ def test_containers_work_behind_a_firewall_or_net_check_says_what_to_do(new_clus
     assert re.findall("DROP|skep|REJECT ", node1.run("iptables-legacy -w -S FORWARD")) == ["DROP", "skep", "REJECT "]
 
 
+@pytest.mark.endurance
 @needs_packages(*IPTABLES)
 @after(test_containers_work_behind_a_firewall_or_net_check_says_what_to_do)
 def test_ipv6_clients_reach_a_published_port_and_no_other():
@@ -106,6 +107,7 @@ def test_ipv6_clients_reach_a_published_port_and_no_other():
         assert not fetch(6000)
 
 
+@pytest.mark.endurance
 @needs_packages(*IPTABLES)
 @after(test_containers_work_behind_a_firewall_or_net_check_says_what_to_do)
 def test_a_reload_is_repaired_and_a_failing_program_is_named():

@@ -10,7 +10,7 @@ import pytest
 from harness import FROM_OUTSIDE, HTTPD, Repeated, all_nodes, curl, eventually, needs, node1, node2, run, run_in
 from recipes import EXAMPLES, deploy_example
 
-pytestmark = needs("/usr/lib/cni/macvlan")
+pytestmark = [needs("/usr/lib/cni/macvlan"), pytest.mark.endurance]
 
 ADDRESS, MAC = "10.77.0.53", "02:00:00:00:00:53"
 FIXED = f"--network name=lan,driver-opt=skep.address={ADDRESS},driver-opt=skep.mac={MAC}"
@@ -58,7 +58,6 @@ def test_a_fixed_address_and_published_ports_answer_the_lan_and_follow_the_task(
     assert lan_addresses() == [ADDRESS]
 
 
-@pytest.mark.endurance
 def test_a_fixed_address_answers_within_ten_seconds_of_a_power_cut(new_cluster):
     holder = start_on_a_worker(new_cluster(3))
     first = eventually(lambda: who(ADDRESS))
@@ -72,7 +71,6 @@ def test_a_fixed_address_answers_within_ten_seconds_of_a_power_cut(new_cluster):
     assert lan_addresses() == [ADDRESS]
 
 
-@pytest.mark.endurance
 def test_a_node_that_is_cut_off_from_the_managers_keeps_the_address_to_itself(new_cluster):
     holder = start_on_a_worker(new_cluster(3))
     first = eventually(lambda: who(ADDRESS))
@@ -88,7 +86,6 @@ def test_a_node_that_is_cut_off_from_the_managers_keeps_the_address_to_itself(ne
     eventually(lambda: who(ADDRESS) != first, within_s=10)
 
 
-@pytest.mark.endurance
 def test_thirty_tasks_have_thirty_addresses_and_avoid_one_that_is_in_use(new_cluster):
     new_cluster(3)
     create_lan()
@@ -102,7 +99,6 @@ def test_thirty_tasks_have_thirty_addresses_and_avoid_one_that_is_in_use(new_clu
     eventually(lan_addresses, [])
 
 
-@pytest.mark.endurance
 def test_a_stack_keeps_its_interface_through_a_restart_of_skepd_and_gets_a_lost_one_back(new_cluster):
     new_cluster(1)
     deploy_example(EXAMPLES / "lan", "--detach --env-file playground.env")
@@ -119,7 +115,6 @@ def test_a_stack_keeps_its_interface_through_a_restart_of_skepd_and_gets_a_lost_
     eventually(lambda: who(ADDRESS), first)
 
 
-@pytest.mark.endurance
 def test_a_container_on_a_local_network_skips_an_address_that_is_in_use(new_cluster):
     new_cluster(1)
     node1.docker("network create -d macvlan --subnet 10.77.0.0/24 --gateway 10.77.0.254 -o parent=eth0 lan")
@@ -127,7 +122,6 @@ def test_a_container_on_a_local_network_skips_an_address_that_is_in_use(new_clus
     assert lan_addresses() == ["10.77.0.2"]  # the LAN's router has the first address
 
 
-@pytest.mark.endurance
 def test_a_container_joins_and_leaves_local_networks_of_macvlan_and_of_a_file(new_cluster):
     new_cluster(1)
     (node1.folder / "net-cni").mkdir()
@@ -151,7 +145,6 @@ def test_a_container_joins_and_leaves_local_networks_of_macvlan_and_of_a_file(ne
     assert not list(node1.folder.glob("run/plugins/net-cni/*"))
 
 
-@pytest.mark.endurance
 def test_bad_input_gets_one_sentence_and_leaves_nothing(new_cluster):
     new_cluster(1)
     node1.docker(f"network create {LAN} -o colour=red bad", fails='no option "colour"')

@@ -8,7 +8,7 @@ import pytest
 
 from harness import HTTPD, Matching, eventually, node1, node2, node3
 
-pytestmark = pytest.mark.cluster(3)
+pytestmark = [pytest.mark.cluster(3), pytest.mark.endurance]
 ALL = (node1, node2, node3)
 
 
@@ -36,7 +36,6 @@ def test_a_rotation_changes_the_tokens_and_restarts_nothing():
     assert (node1.task_states(), [node.pid() for node in ALL]) == before
 
 
-@pytest.mark.endurance
 def test_a_rotation_waits_for_a_node_that_is_down_and_outlasts_restarts():
     root = node1.skep("swarm ca")
     node3.playground("kill")

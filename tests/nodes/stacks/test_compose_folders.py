@@ -59,6 +59,7 @@ def test_settings_are_writable_only_with_rw(project):
     project.run("app", "touch /etc/other/b", fails="Read-only")
 
 
+@pytest.mark.daily
 def test_a_folder_is_filled_once_and_overwritten_only_on_request(project):
     project.write("dags/süb/a", "1", 0o600)
     (project.folder / "dags/link").symlink_to("süb/a")

@@ -11,7 +11,7 @@ IPTABLES = ("firewalls/iptables", "firewalls/libip4tc2", "firewalls/libip6tc2")
 
 def needs_packages(*folders):
     missing = [one for one in folders if not (TREE / "out" / one / "usr").is_dir()]
-    return pytest.mark.skipif(bool(missing), reason=f"`./dev test --all` unpacks {', '.join(missing)} into out/")
+    return pytest.mark.skipif(bool(missing), reason=f"`./dev test` or `./dev test --all` unpacks {', '.join(missing)} into out/")
 
 
 def firewalls(script):
