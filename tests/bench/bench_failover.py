@@ -29,6 +29,7 @@ from harness import DIR, UNDO, Lost, Node, Repeated, all_nodes, node1, node2, no
 from measuring import machine, poll, start_cluster, timed
 
 CALM_S = 2  # before an event
+FORGET_S = 10  # a leader forgets one election in this time; without the pause, the election timeout would grow
 WATCH_S = 1.5  # after it, or until the next acknowledgement, whichever is later
 SNAPSHOT_INTERVAL = 300  # entries, while promotions are measured
 refused = []  # the errors of all writes
@@ -75,6 +76,7 @@ def lose_leader(fault):
     other = node2 if old == node1 else node1
     gaps = gaps_around(other, lambda: old.playground(fault), undo=lambda: old.playground(UNDO[fault]))
     other.wait_for_managers(3)
+    time.sleep(FORGET_S)
     return gaps
 
 
