@@ -35,4 +35,10 @@ std::string indented(const Json& value) {
   return value.dump(4, ' ', false, Json::error_handler_t::replace);
 }
 
+std::optional<std::string> condition_text(const Json& task, model::ConditionKind kind) {
+  const Json& text = value_at(task, "/Conditions/" + std::string(model::condition_name(kind)));
+  if (!text.is_string()) return std::nullopt;
+  return text.get<std::string>();
+}
+
 }  // namespace skep::cli

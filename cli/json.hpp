@@ -8,9 +8,12 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
+
 #include "compose/json.hpp"
+#include "core/model/task_conditions.hpp"
 
 namespace skep::cli {
 
@@ -31,5 +34,9 @@ std::string compact(const Json& value);
 
 // Formats JSON as `inspect` prints it: indented by four.
 std::string indented(const Json& value);
+
+// The text of a condition of `task`, which is from GET /tasks?fold=1. Nullopt if it has none of
+// this kind.
+std::optional<std::string> condition_text(const Json& task, model::ConditionKind kind);
 
 }  // namespace skep::cli

@@ -10,7 +10,7 @@ skep_library(skep_model
     base/address.cpp base/base64.cpp base/ids.cpp base/printable.cpp base/result.cpp base/text.cpp base/time_text.cpp
     base/schedule.cpp base/units.cpp
     templates/functions.cpp templates/syntax.cpp templates/template.cpp templates/value.cpp
-    model/objects.cpp model/rollout.cpp
+    model/objects.cpp model/rollout.cpp model/task_conditions.cpp
     rules/allowed_clients.cpp rules/constraint.cpp rules/docker_paths.cpp rules/files.cpp rules/generic_resources.cpp
     rules/host_grants.cpp rules/https_label.cpp rules/image_reference.cpp rules/local_volumes.cpp rules/log_drivers.cpp rules/modes.cpp
     rules/mounts.cpp rules/network_attachments.cpp rules/networks.cpp rules/platforms.cpp rules/roles.cpp

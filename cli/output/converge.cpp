@@ -111,9 +111,8 @@ class Display {
 // Returns the task's error, or else what a starting task says that it is waiting for.
 std::string error_or_wait(const Json& task) {
   const std::string error = text_at(task, "/Status/Err");
-  const std::string message = text_at(task, "/Status/Message");
-  const bool waits = text_at(task, "/Status/State") == "starting" && message.starts_with("waiting");
-  return error.empty() && waits ? message : error;
+  if (!error.empty() || text_at(task, "/Status/State") != "starting") return error;
+  return condition_text(task, model::ConditionKind::awaits_listener).value_or("");
 }
 
 void add_tasks(const Json& tasks, ProgressView& view) {

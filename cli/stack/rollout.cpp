@@ -12,7 +12,6 @@
 #include "core/base/printable.hpp"
 #include "core/base/text.hpp"
 #include "core/model/rollout.hpp"
-#include "core/rules/https_label.hpp"
 
 namespace skep::cli {
 namespace {
@@ -63,7 +62,8 @@ std::map<std::string, SlotSummary> slots_in(const Json& service, const Json& tas
     const bool wanted =
         text_at(task, "/DesiredState") != "shutdown" && !(is_job && has_failed(task));
     slot.wanted |= wanted;
-    const bool is_closed = checks_ports && wanted && error.starts_with(model::kSitePortsClosed);
+    const auto closed = condition_text(task, model::ConditionKind::required_ports_closed);
+    const bool is_closed = checks_ports && wanted && closed;
     slot.runs |= wanted && state == "running" && !is_job && !is_closed;
     slot.completed |= state == "complete";
     slot.count = task.value("Slots", int64_t{1});
@@ -72,11 +72,11 @@ std::map<std::string, SlotSummary> slots_in(const Json& service, const Json& tas
     if (has_failed(task)) slot.error = error;
     if (wanted && (is_job || state != "running")) {
       slot.doing = error.empty() ? state : error;
-      slot.fits_no_node = flag_at(task, "/FitsNoNode");
+      slot.fits_no_node = condition_text(task, model::ConditionKind::fits_no_node).has_value();
     }
     if (is_closed) {
       slot.closed_task = text_at(task, "/ID");
-      slot.doing = "a task " + error +
+      slot.doing = "a task " + *closed +
                    " (unless it is still starting, use the container's own port, open on 0.0.0.0)";
     }
   }

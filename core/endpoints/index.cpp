@@ -43,7 +43,7 @@ model::Ipv4 live_address(const store::Row<model::Node>& node) {
 // Whether the task gets new connections, and appears in DNS answers for its service.
 bool is_backend(const model::Task& task) {
   return task.status.state == model::TaskState::running && task.wanted() &&
-         !task.status.unhealthy && !task.status.interrupted;
+         !task.status.is_unhealthy() && !task.status.interrupted;
 }
 
 const std::vector<model::PortConfig>& ports_of(const model::ServiceSpec& spec) {

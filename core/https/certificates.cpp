@@ -164,7 +164,7 @@ std::string proxy_problem(const store::View& view) {
   if (const store::Row<model::Service> proxy = view.service_by_name(kProxyService)) {
     view.each_task_of_service(proxy->id, [&](const store::Row<model::Task>& task) {
       runs = runs || (task->wanted() && task->status.state == model::TaskState::running);
-      if (!task->status.error.empty() && task->status.applied_at >= last.applied_at)
+      if (task->status.conditions.worst() && task->status.applied_at >= last.applied_at)
         last = task->status;
     });
   }
@@ -172,7 +172,7 @@ std::string proxy_problem(const store::View& view) {
   if (view.tagged<model::Network>(store::kIngressTag).empty())
     return "the proxy needs an ingress network; run `skep network create --ingress -d overlay "
            "ingress`";
-  return "the proxy runs on no entry node" + (last.error.empty() ? "" : ": " + last.error);
+  return "the proxy runs on no entry node" + (last.conditions.worst() ? ": " + last.error() : "");
 }
 
 std::set<std::string> due_hosts(const store::View& view, model::WallTime now) {

@@ -9,7 +9,6 @@
 
 #include "core/base/text.hpp"
 #include "core/https/certificates.hpp"
-#include "core/rules/https_label.hpp"
 #include "core/rules/networks.hpp"
 
 namespace skep::https {
@@ -65,7 +64,7 @@ std::string route_problem(const store::View& view, const model::Service& site) {
     const auto is_joined = [&](const model::NetworkAddress& one) {
       return model::address_on(task->addresses, one.network) != nullptr;
     };
-    if (task->status.error.ends_with(model::kReloadRejected)) {
+    if (task->status.conditions.has(model::ConditionKind::reload_rejected)) {
       problem =
           "the proxy gets no new names or certificates, because HAProxy rejects them; see "
           "`skep service logs " +
@@ -90,27 +89,28 @@ bool proxy_is_starting(const store::View& view, model::WallTime now) {
   size_t all = 0, starting = 0;
   view.each_task_of_service(proxy->id, [&](const store::Row<model::Task>& task) {
     ++all;
-    starting += task->status.state < model::TaskState::running && task->status.error.empty();
+    starting += task->status.state < model::TaskState::running && !task->status.conditions.worst();
   });
   return all > 0 && starting == all;
 }
 
 // Adds to each name's problem the first of its ports on which a running task doesn't listen.
 void add_closed_ports(const store::View& view, std::vector<NameState>& names) {
-  std::map<model::ServiceId, std::string> warnings;  // of each site's newest task that has one
+  std::map<model::ServiceId, model::Conditions>
+      closed;  // of each site's newest task with such a port
   for (const auto& site : view.tagged<model::Service>(store::kHttpsTag)) {
     uint64_t newest = 0;
     view.each_task_of_service(site->id, [&](const store::Row<model::Task>& task) {
       if (!task->wanted() || task->spec_version <= newest ||
-          !task->status.error.starts_with(model::kSitePortsClosed))
+          !task->status.conditions.has(model::ConditionKind::required_ports_closed))
         return;
       newest = task->spec_version;
-      warnings[site->id] = task->status.error;
+      closed[site->id] = task->status.conditions;
     });
   }
   for (NameState& one : names) {
     for (const Route& route : one.routes) {
-      if (!model::is_among(std::to_string(route.port), warnings[route.service->id])) continue;
+      if (!closed[route.service->id].is_port_closed(route.port)) continue;
       model::append_item(
           one.problem, "; ",
           fmt::format("a task of {} doesn't listen on port {}, or only on 127.0.0.1; "

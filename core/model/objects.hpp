@@ -36,6 +36,7 @@
 #include "core/model/rollout.hpp"
 #include "core/model/spec_parts.hpp"
 #include "core/model/stored_image.hpp"
+#include "core/model/task_conditions.hpp"
 
 namespace skep::model {
 
@@ -517,21 +518,12 @@ struct ContainerStatus {
   bool operator==(const ContainerStatus&) const = default;
 };
 
-// The causes of a task's error. `skep status` uses them to show the service's relevant settings.
-struct ErrorCauses {
-  bool exit_code = false;      // the program ended with a code other than 0
-  bool out_of_memory = false;  // the kernel killed the program
-  bool resources = false;      // a node can't cover the task's reservations
-  bool constraints = false;    // a node doesn't meet the task's constraints
-  bool operator==(const ErrorCauses&) const = default;
-};
-
 struct TaskStatus {
   TaskState state = TaskState::fresh;
   WallTime timestamp;   // the reporter's
   WallTime applied_at;  // leader's time of the last state change; preferred for ordering
   std::string message;
-  std::string error;
+  Conditions conditions{};
   std::optional<ContainerStatus> container;
   // The task's address on its node's local bridge, to which published ports are forwarded. If it is
   // unset, published ports can't reach the task.
@@ -544,8 +536,6 @@ struct TaskStatus {
   bool binds_files_only = false;
   // The task has a health check, its own or its image's. It gets no traffic while it is starting.
   bool health_checked = false;
-  // The task's health check has failed, and its node is stopping it. It gets no new connections.
-  bool unhealthy = false;
   // The task's host-mode ports, with their actual port numbers. Stale once the task has ended.
   std::vector<PortConfig> host_ports = {};
   // The task's volumes and binds whose data is stored outside its node (local_volumes.hpp). The
@@ -553,10 +543,6 @@ struct TaskStatus {
   std::vector<std::string> nonlocal_volumes = {};
   // The names of the task's local anonymous volumes, if its service keeps them (local_volumes.hpp).
   std::vector<std::string> anonymous_volumes = {};
-  // True if the task is pending because no node passes the scheduler's filters. False if it waits
-  // for something else, such as the node that has its local volumes.
-  bool fits_no_node = false;
-  ErrorCauses causes{};
   // The leader or the task's own node told the task to stop, because that node is shutting down,
   // or because the task whose network it shares (TaskSpec::network_of) is ending.
   // The task gets no new connections, and its end counts neither as a failure nor as a restart
@@ -564,21 +550,11 @@ struct TaskStatus {
   bool interrupted = false;
   bool operator==(const TaskStatus&) const = default;
 
-  // Sets the error that explains why the task is not scheduled yet. Empty `text` clears it.
-  void set_pending_error(std::string text = {}) {
-    error = std::move(text);
-    causes = {};
-    fits_no_node = false;
-  }
+  // The text of Docker's `Err`. It is for people: a decision reads `conditions`.
+  std::string error() const { return conditions.error(); }
+  // Whether the task's health check has failed, and its node is stopping it.
+  bool is_unhealthy() const { return conditions.has(ConditionKind::unhealthy); }
 };
-
-// How TaskStatus::error begins for a running task that accepts no connections on its published
-// ports. The task's node writes this warning, and `skep status` looks for it.
-inline constexpr std::string_view kNotListening = "listened on none of its published ports";
-// The same for a running task that reloads, while a change of its files or networks fails.
-inline constexpr std::string_view kReloadFails = "can't apply a change";
-// The end of that error if the task's program still runs with its old files.
-inline constexpr std::string_view kReloadRejected = "the program has rejected its new files";
 
 // Identifies one replica of a service: by a number or, in the global modes, by a node.
 struct Slot {

@@ -86,7 +86,7 @@ std::string job_failure(const store::View& view, const model::Service& job, cons
   const SlotRows rows = read_slot(view, job, *slots.given_up().begin(), now);
   const Task* example = &newest(rows.tasks);
   const TaskState state = example->status.state;
-  std::string why = example->status.error;
+  std::string why = example->status.error();
   if (state != TaskState::failed && state != TaskState::rejected) why = "it had to leave its node";
   if (why.empty()) why = model::task_state_name(state);
   return fmt::format("job failed in {} of {} slots; {}: {}", failed, slots.size(),

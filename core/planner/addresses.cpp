@@ -393,7 +393,7 @@ class Addresses final : public Module {
       if (model::is_node_network(attachment.target)) continue;
       const std::string why = wait_for_address(draft, task, attachment);
       if (why.empty()) continue;
-      task.status.set_pending_error(why);
+      task.status.conditions = {{{model::ConditionKind::awaits_address, why}}};
       return draft.put(std::move(task));
     }
     for (const model::NetworkAttachment& attachment : spec->task.networks) {
@@ -406,7 +406,7 @@ class Addresses final : public Module {
         task.addresses.push_back(take(draft, network));
       }
     }
-    task.status.set_pending_error();
+    task.status.conditions = {};
     draft.put(std::move(task));
   }
 

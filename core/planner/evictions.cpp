@@ -368,7 +368,8 @@ class Evictions final : public Module {
     const Task& next = *others.front();
     const model::WallTime deadline =
         (next.meta.created_at ? next.meta.created_at : now) + spec->settings.progress_deadline;
-    const bool blocked = next.node ? next.desired == TaskState::ready : !next.status.error.empty();
+    const bool blocked =
+        next.node ? next.desired == TaskState::ready : next.status.conditions.worst() != nullptr;
     if (next.status.state < TaskState::running && !blocked && now < deadline) {
       return watch(task, deadline);
     }

@@ -12,13 +12,11 @@
 #include <utility>
 
 #include "core/allocator/ports.hpp"
-#include "core/base/text.hpp"
 #include "core/https/haproxy.hpp"
 #include "core/https/routes.hpp"
 #include "core/planner/module.hpp"
 #include "core/requests/requests.hpp"
 #include "core/rules/constraint.hpp"
-#include "core/rules/https_label.hpp"
 #include "core/rules/image_reference.hpp"
 #include "core/rules/networks.hpp"
 
@@ -131,10 +129,8 @@ struct PortChanges {
         const model::NetworkAddress* own = model::address_on(task->addresses, network);
         if (own == nullptr || !takes_requests(task)) continue;
         const uint16_t port = port_in(view.spec_of(*task));
-        const std::string& error = task->status.error;
         any_differs |= differs(port);
-        if (!error.starts_with(model::kSitePortsClosed) ||
-            !model::is_among(std::to_string(port), error))
+        if (!task->status.conditions.is_port_closed(port))
           tasks.push_back({own->address.address, port});
       }
     }

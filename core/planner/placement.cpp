@@ -55,7 +55,7 @@ bool frees_room(const Task& before, const store::Row<Task>& after) {
 }
 
 // Returns the tasks of `batch` that may be assigned to nodes now. A task that waits for a service
-// that it depends on is left out, and gets an error message that says so. A task that an update is
+// that it depends on is left out, and gets a condition that says so. A task that an update is
 // about to switch to a newer spec is left out too. Placing it now would start its old spec, which
 // may never have been allowed to start.
 std::vector<store::Row<Task>> free_to_place(store::Draft& draft, const model::Service& service,
@@ -67,7 +67,8 @@ std::vector<store::Row<Task>> free_to_place(store::Draft& draft, const model::Se
     if (task->node || !model::of_current_run(service, *task)) continue;
     if (orchestrator::is_blocked(service, *task)) {
       Task blocked = *task;
-      blocked.status.set_pending_error(model::wait_message(*service.wait));
+      blocked.status.conditions = {
+          {{model::ConditionKind::awaits_dependency, model::wait_message(*service.wait)}}};
       draft.put(std::move(blocked));
     } else if (!orchestrator::may_adopt_spec(service, *task) || !match.outdated(*task)) {
       tasks.push_back(std::move(task));

@@ -13,7 +13,6 @@
 #include "core/planner/module.hpp"
 #include "core/requests/stack_requests.hpp"
 #include "core/rules/constraint.hpp"
-#include "core/rules/https_label.hpp"
 #include "core/rules/modes.hpp"
 #include "core/update/rolling.hpp"
 
@@ -83,9 +82,9 @@ class Updates final : public Module {
         after->wanted() && !after->status.interrupted && after->status.state != TaskState::orphaned;
     if (!ended_by_itself) return;
     update::Failure failure{after->id, std::nullopt};
-    // A site's task that ends before it has opened its port has never really run.
+    // A task that ends before it has opened its required ports has never really run.
     if (before->status.state == TaskState::running &&
-        !before->status.error.starts_with(model::kSitePortsClosed)) {
+        !before->status.conditions.has(model::ConditionKind::required_ports_closed)) {
       failure.ran_for = after->status.applied_at - before->status.applied_at;
     }
     updater.task_failed(failure);

@@ -168,6 +168,28 @@ std::vector<std::string> anonymous_volumes_of(const store::View& view, const mod
   return model::anonymous_volumes_among(task, *view.spec_of(task), std::move(reported));
 }
 
+// The conditions to store: those of `reported` that a node may write, and the leader's own from
+// `stored`. The reported ones keep at most `text_bytes` of text together, and `ports_max` ports.
+model::Conditions accepted_conditions(const model::Conditions& reported,
+                                      const model::Conditions& stored, size_t text_bytes,
+                                      size_t ports_max) {
+  model::Conditions accepted;
+  for (const model::TaskCondition& one : stored.all) {
+    // A kind of a later version may be a node's, and nothing here would ever clear it.
+    const bool is_known = !model::condition_name(one.kind).empty();
+    if (is_known && !model::is_written_by_node(one.kind)) accepted.set(one);
+  }
+  for (const model::TaskCondition& one : reported.all) {
+    if (!model::is_written_by_node(one.kind) || accepted.has(one.kind)) continue;
+    model::TaskCondition kept{one.kind, cut(one.text, text_bytes), one.causes};
+    kept.ports.assign(one.ports.begin(), one.ports.begin() + std::min(one.ports.size(), ports_max));
+    text_bytes -= kept.text.size();
+    ports_max -= kept.ports.size();
+    accepted.set(std::move(kept));
+  }
+  return accepted;
+}
+
 // Limits the total size of the statuses of a node's live tasks. When the node is lost, drained or
 // removed, all those tasks are rewritten at once, and that must fit the raft log. Small statuses
 // are always accepted.
@@ -188,7 +210,8 @@ class ReportAllowance {
     *used_ += bytes_of(status);
     if (*used_ <= kBytesMax) return;
     status.message = cut(std::move(status.message), kShortTextBytes);
-    status.error = cut(std::move(status.error), kShortTextBytes);
+    status.conditions =
+        accepted_conditions(status.conditions, before.conditions, kShortTextBytes, kFewPorts);
     status.host_ports = before.host_ports;
     status.nonlocal_volumes = before.nonlocal_volumes;
     status.anonymous_volumes = before.anonymous_volumes;
@@ -197,11 +220,14 @@ class ReportAllowance {
  private:
   static constexpr size_t kBytesMax = 4 << 20;
   static constexpr size_t kShortTextBytes = 128;
+  static constexpr size_t kFewPorts = 16;
 
   static size_t bytes_of(const model::TaskStatus& status) {
     constexpr size_t kPortBytes = 24;
-    size_t bytes =
-        status.message.size() + status.error.size() + kPortBytes * status.host_ports.size();
+    constexpr size_t kNumberBytes = 3;
+    size_t bytes = status.message.size() + kPortBytes * status.host_ports.size();
+    for (const model::TaskCondition& one : status.conditions.all)
+      bytes += one.text.size() + kNumberBytes * one.ports.size();
     for (const auto* names : {&status.nonlocal_volumes, &status.anonymous_volumes}) {
       for (const std::string& name : *names) bytes += name.size();
     }
@@ -631,6 +657,7 @@ void node_left(store::Draft& draft, model::NodeId id) {
 void report_status(store::Draft& draft, model::NodeId node,
                    const std::vector<StatusReport>& reports, model::WallTime now) {
   constexpr size_t kContainerIdBytesMax = 128;
+  constexpr size_t kClosedPortsMax = 512;
   ReportAllowance allowance(draft, node);
   for (const StatusReport& report : reports) {
     const store::Row<model::Task> task = draft.task(report.task);
@@ -650,7 +677,8 @@ void report_status(store::Draft& draft, model::NodeId node,
     }
     status.interrupted |= task->status.interrupted;  // the leader may have set it
     status.message = cut(std::move(status.message));
-    status.error = cut(std::move(status.error));
+    status.conditions = accepted_conditions(status.conditions, task->status.conditions,
+                                            kReportTextMax, kClosedPortsMax);
     if (status.container)
       status.container->container_id =
           cut(std::move(status.container->container_id), kContainerIdBytesMax);

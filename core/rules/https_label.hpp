@@ -14,10 +14,6 @@ namespace skep::model {
 // Example: skep.https=example.com,www.example.com:8000
 inline constexpr std::string_view kHttpsLabel = "skep.https";
 
-// How TaskStatus::error begins for a running task that doesn't listen on all ports of that label.
-// The closed ports follow, each after a space.
-inline constexpr std::string_view kSitePortsClosed = "doesn't listen on its port for skep.https:";
-
 // Whether `text` is a DNS name in lower case. An IP address or a wildcard isn't.
 bool is_domain_name(std::string_view text);
 

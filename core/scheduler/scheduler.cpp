@@ -21,11 +21,9 @@
 namespace skep::scheduler {
 namespace {
 
+using model::ConditionKind;
 using model::Task;
 using model::TaskState;
-
-// How a pending task's error begins if only a task that is being stopped keeps it from its node.
-constexpr char kQueued[] = "waiting for a task ";
 
 // Orders tasks for placement, so that free resources go first to the replicas that have no other
 // task. A replacement for an old task that hasn't been told to stop yet goes last: if no room is
@@ -72,7 +70,7 @@ Task at_node(const Task& before, model::NodeId node, model::WallTime now) {
   task.node = node;
   if (node) task.status.state = TaskState::assigned;
   task.status.message = node ? "scheduler assigned task to node" : "pending task scheduling";
-  task.status.set_pending_error();
+  task.status.conditions = {};
   task.status.timestamp = now;
   task.status.applied_at = now;
   return task;
@@ -229,13 +227,15 @@ class SpecPass {
                       Refusals& refused) {
     const store::Row<Task> former = removed_sharing_service(draft_, *task, node->id);
     if (former && !store::is_silent(draft_, former->node)) {
-      leave_pending(task,
-                    kQueued + ("of the removed service " + former->service_name + " to stop"));
+      leave_pending(
+          task, "waiting for a task of the removed service " + former->service_name + " to stop",
+          {}, ConditionKind::awaits_stop);
       return true;
     }
     if (try_node(task, node->id, refused, volumes_at(node, *task))) return true;
     if (!fits_soon(draft_, demand_, *task, node)) return false;
-    leave_pending(task, kQueued + ("on " + node->description.hostname + " to stop"));
+    leave_pending(task, "waiting for a task on " + node->description.hostname + " to stop", {},
+                  ConditionKind::awaits_stop);
     return true;
   }
 
@@ -338,7 +338,7 @@ class SpecPass {
     if (!to_avoid_) to_avoid_ = nodes_to_avoid(draft_, group_, loads_, demand_, unsuitable_);
     const Result<std::set<model::NodeId>>& nodes = *to_avoid_;
     if (!nodes)
-      return leave_pending(task, nodes.error().message, unsuitable_, /*fits_no_node=*/true);
+      return leave_pending(task, nodes.error().message, unsuitable_, ConditionKind::fits_no_node);
     demand_.volumes.barred.insert(nodes->begin(), nodes->end());
     spread({task});
   }
@@ -347,13 +347,14 @@ class SpecPass {
   bool spread(const std::vector<store::Row<Task>>& tasks) {
     const std::string& tied = demand_.volumes.why_only;
     const std::string prefix = tied.empty() ? "" : tied + ": ";
+    const auto kind = tied.empty() ? ConditionKind::fits_no_node : ConditionKind::awaits_node;
     std::optional<Candidates> candidates;
     Refusals by_all;
     std::string reason;
     for (const store::Row<Task>& task : tasks) {
       if (Refusals refused; task->slot.node) {
         if (!try_node(task, task->slot.node, refused))
-          leave_pending(task, prefix + refused.explain(), refused, /*fits_no_node=*/tied.empty());
+          leave_pending(task, prefix + refused.explain(), refused, kind);
         continue;
       }
       if (!candidates)
@@ -366,7 +367,7 @@ class SpecPass {
         continue;
       }
       if (reason.empty()) reason = prefix + explain_all_nodes(by_all);
-      leave_pending(task, reason, by_all, /*fits_no_node=*/tied.empty());
+      leave_pending(task, reason, by_all, kind);
     }
     if (candidates) budget_.charge(candidates->looked_at() / kNodesPerRead);
     return reason.empty();
@@ -379,19 +380,19 @@ class SpecPass {
     return refused.explain();
   }
 
-  // Leaves the task without a node, and sets its error to `reason`. `refused` tells which of the
-  // scheduler's filters rejected the candidate nodes.
+  // Leaves the task without a node, with one condition, whose text is `reason`. `refused` tells
+  // which of the scheduler's filters rejected the candidate nodes.
   void leave_pending(const store::Row<Task>& before, std::string_view reason,
-                     const Refusals& refused = {}, bool fits_no_node = false) {
+                     const Refusals& refused = {},
+                     ConditionKind kind = ConditionKind::awaits_node) {
     // Limit the message's size: it may quote the spec, and every pending task stores a copy.
     constexpr size_t kReasonBytesMax = 1024;
-    const std::string error = model::printable(reason.substr(0, kReasonBytesMax));
+    model::Conditions why{
+        {{kind, model::printable(reason.substr(0, kReasonBytesMax)), refused.causes()}}};
     placed_.wants_room = true;
-    if (before->status.error == error) return;
+    if (before->status.conditions == why) return;
     Task task = at_node(*before, {}, now_);
-    task.status.error = error;
-    task.status.fits_no_node = fits_no_node;
-    task.status.causes = refused.causes();
+    task.status.conditions = std::move(why);
     put(before, std::move(task));
   }
 
@@ -455,7 +456,7 @@ Placed place_tasks(store::Draft& draft, Indexes& indexes,
 }
 
 bool waits_for_a_stop(const Task& task) {
-  return !task.node && task.status.error.starts_with(kQueued);
+  return !task.node && task.status.conditions.has(ConditionKind::awaits_stop);
 }
 
 bool share_place(store::Draft& draft, const Task& old, const Task& next, model::WallTime now) {
@@ -541,8 +542,9 @@ void enforce(store::Draft& draft, model::NodeId node_id, model::WallTime now,
     Task task = *row;
     task.status.state = TaskState::rejected;
     task.status.message = "task rejected by constraint enforcer";
-    task.status.error = "assigned node no longer meets constraints";
-    task.status.causes = {.constraints = true};
+    task.status.conditions = {{{ConditionKind::misplaced,
+                                "assigned node no longer meets constraints",
+                                {.constraints = true}}}};
     task.status.timestamp = now;
     task.status.applied_at = now;
     draft.put(task);

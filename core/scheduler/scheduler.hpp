@@ -51,7 +51,7 @@ enum class Scope {
   all,
 };
 
-// Places as many of `tasks` as fit, in their order, and sets status.error on the rest. Updates the
+// Places as many of `tasks` as fit, in their order, and gives the rest a condition. Updates the
 // nodes' loads in `indexes` after each placement, since the next choice depends on them. Requires:
 // all tasks are unplaced, share one service and spec, and have their network addresses.
 Placed place_tasks(store::Draft& draft, Indexes& indexes,

@@ -20,6 +20,7 @@
 namespace skep::status {
 namespace {
 
+using model::ConditionKind;
 using model::Task;
 using model::TaskState;
 
@@ -69,9 +70,11 @@ SlotStory story_of(const store::View& view, const model::ServiceSpec& spec,
     const TaskState state = task->status.state;
     if (task->wanted() && state == TaskState::running && !store::is_silent(view, task->node)) {
       story.runs = true;
-      if (task->status.error.starts_with(model::kNotListening) ||
-          task->status.error.starts_with(model::kReloadFails))
-        story.closed = Reason{"a task " + task->status.error, task->id};
+      for (const ConditionKind kind : {ConditionKind::not_listening, ConditionKind::reload_failed,
+                                       ConditionKind::reload_rejected}) {
+        if (const model::TaskCondition* found = task->status.conditions.find(kind))
+          story.closed = Reason{"a task " + found->text, task->id};
+      }
     } else if (!task->ended()) {
       if (task->wanted() || (task->stops_for.lost_node && !story.waiting &&
                              slot.state != orchestrator::SlotState::active))
@@ -139,14 +142,16 @@ std::string with_settings(std::string text, model::ErrorCauses causes,
 
 std::string explain_error(const store::View& view, const Task& task) {
   const model::TaskStatus& seen = task.status;
-  std::string text = seen.error.empty() ? "a task has failed" : seen.error;
-  if (seen.unhealthy) return with_health_check(text, view.spec_of(task)->task);
-  // Reword the error only here: status.error keeps Docker's wording, which scripts match.
-  if (seen.causes.exit_code && seen.container) {
+  const model::TaskCondition* worst = seen.conditions.worst();
+  const model::ErrorCauses causes = worst ? worst->causes : model::ErrorCauses();
+  std::string text = worst ? seen.error() : "a task has failed";
+  if (seen.is_unhealthy()) return with_health_check(text, view.spec_of(task)->task);
+  // Reword the error only here: the condition keeps Docker's wording, which scripts match.
+  if (causes.exit_code && seen.container) {
     text = fmt::format("its program ended with exit code {}{}", seen.container->exit_code,
-                       seen.causes.out_of_memory ? ": killed for lack of memory" : "");
+                       causes.out_of_memory ? ": killed for lack of memory" : "");
   }
-  return with_settings(text, seen.causes, view.spec_of(task)->task);
+  return with_settings(text, causes, view.spec_of(task)->task);
 }
 
 // Explains why the task ended. Settings that the text mentions come from the task's own spec
@@ -176,7 +181,7 @@ std::optional<Reason> reason_of(const store::View& view, const model::Service& s
       model::has_addresses_for(*task, view.spec_of(*task)->task) &&
       is_brief_wait(service, task->meta.created_at, now))
     return std::nullopt;
-  if (task && !task->status.error.empty()) return Reason{explain_error(view, *task)};
+  if (task && task->status.conditions.worst()) return Reason{explain_error(view, *task)};
   // Report the last failure, unless it happened long before the waiting task was created.
   if (story.failed && (!task || task->meta.created_at - changed_at(*story.failed) < kStepTimeout))
     return failure_of(view, *story.failed);

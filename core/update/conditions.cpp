@@ -36,7 +36,7 @@ bool task_meets(const store::View& view, const model::Task& task, SlotState slot
   // may still be reported as running, for example when its node comes back after an outage.
   if (scheduler::must_stop_for_volume(view, task)) return false;
   if (condition == Condition::healthy)
-    return status.state == TaskState::running && !status.unhealthy;
+    return status.state == TaskState::running && !status.is_unhealthy();
   return status.state == TaskState::running ||
          (status.state == TaskState::starting && status.health_checked);
 }

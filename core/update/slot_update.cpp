@@ -9,7 +9,6 @@
 #include "core/orchestrator/reconcile.hpp"
 #include "core/orchestrator/restart.hpp"
 #include "core/orchestrator/versions.hpp"
-#include "core/rules/https_label.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/scheduler/scheduler.hpp"
 #include "core/scheduler/volume_nodes.hpp"
@@ -25,10 +24,10 @@ bool serves(const Task& task) {
   return task.desired == TaskState::running && task.status.state == TaskState::running;
 }
 
-// Whether the task runs, but doesn't listen on a port of the label skep.https.
+// Whether the task runs, but doesn't listen on a port that its service requires.
 bool has_closed_port(const Task& task) {
   return task.status.state == TaskState::running &&
-         task.status.error.starts_with(model::kSitePortsClosed);
+         task.status.conditions.has(model::ConditionKind::required_ports_closed);
 }
 
 // The state by which the rollout judges a new task. To an update, a task with a closed port is still
@@ -54,7 +53,7 @@ bool starts_after(const Task& next, const Task& old) {
 // Whether the scheduler found no node for the task, and no stopping task of its slot is about to
 // make room. A stopping task keeps its reservation until it has ended.
 bool lacks_a_node(const store::View& view, const Task& next) {
-  if (next.node || next.status.error.empty()) return false;
+  if (next.node || !next.status.conditions.worst()) return false;
   return std::ranges::all_of(view.tasks_of_slot(next.service, next.slot), [&](const auto& task) {
     return task->wanted() || orchestrator::presumed_stopped(view, *task);
   });
@@ -121,7 +120,7 @@ void SlotUpdate::update_in_place(TaskRow& task) {
   if (follows || verdict == Match::Verdict::takes_over) {
     change(task, [&](Task& changed) {
       changed.spec_version = pass_.service->spec_version;
-      if (nowhere) changed.status.set_pending_error();  // the error referred to the old spec
+      if (nowhere) changed.status.conditions = {};  // they referred to the old spec
       // If this unplaced task is tied to a node by its local volumes, it may have to wait for that
       // node until after the update has ended, and may still be the first task to run the new spec.
       // So mark it as part of the rollout, which makes its failure count against the update.

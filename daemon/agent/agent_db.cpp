@@ -60,7 +60,7 @@ namespace skep::agent {
 SKEP_STORED_FIELDS(StoredEndpoint, network, endpoint, handle, address, mac, gateway, maker,
                    default_route)
 SKEP_STORED_FIELDS(StoredContainer, endpoints, intended, handle, image_config, health)
-SKEP_STORED_FIELDS(StoredTask, assigned.service_labels, container, error_source, network_of)
+SKEP_STORED_FIELDS(StoredTask, assigned.service_labels, container, network_of)
 SKEP_STORED_FIELDS(StandaloneSpec, restart, restarts_max, auto_remove, stdin_once, exposed_ports,
                    as_given, network_of, port_ranges)
 SKEP_STORED_FIELDS(StandaloneRecord, name, spec, image_id, anonymous_volumes, port_numbers, stage,

@@ -67,14 +67,10 @@ struct StoredContainer {
   std::optional<health::State> health;
 };
 
-// Where the `status.error` of a started task comes from. Stored as a number, so only append.
-enum class ErrorSource : uint8_t { other, health_check, log_driver };
-
 struct StoredTask {
   AssignedTask assigned;     // as last assigned
   model::TaskStatus status;  // as last observed here
   StoredContainer container;
-  ErrorSource error_source = ErrorSource::other;
   std::string network_of{};  // of a sidecar: the id of the container whose network it has joined
 };
 

@@ -218,7 +218,7 @@ std::optional<LogLine> line_of(const store::Replaced<model::Task>& change,
   if (!before->ended() &&
       (state == model::TaskState::failed || state == model::TaskState::rejected)) {
     what =
-        (state == model::TaskState::failed ? "failed: " : "was rejected: ") + after->status.error;
+        (state == model::TaskState::failed ? "failed: " : "was rejected: ") + after->status.error();
   } else if (!before->wanted() && after->wanted()) {
     what = "is kept: its node returned before it was replaced";
   } else {

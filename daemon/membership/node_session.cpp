@@ -33,7 +33,7 @@ std::string locked_request(model::NodeId self, TaskHost& host) {
   request.set_node(codec::encode_id(self));
   request.set_token(host.description().presence_token);
   for (const agent::TaskReport& task : host.agent().reports()) {
-    if (task.status.state == model::TaskState::running && !task.status.unhealthy)
+    if (task.status.state == model::TaskState::running && !task.status.is_unhealthy())
       request.add_running(codec::encode_id(task.id));
   }
   return request.SerializeAsString();

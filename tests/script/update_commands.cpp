@@ -42,7 +42,6 @@
 #include "core/base/time_text.hpp"
 #include "core/base/units.hpp"
 #include "core/requests/rollout_requests.hpp"
-#include "core/rules/https_label.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/modes.hpp"
 #include "tests/script/https_command.hpp"
@@ -363,7 +362,11 @@ class UpdateScript {
         if (status.state >= TaskState::starting) status.container.emplace();
         status.interrupted = word == "interrupted";
         status.state = status.interrupted ? TaskState::shutdown : TaskState::running;
-        if (word == "closed") status.error = std::string(model::kSitePortsClosed) + " 81";
+        if (word == "closed")
+          status.conditions.set({model::ConditionKind::required_ports_closed,
+                                 "doesn't listen on its port for skep.https: 81",
+                                 {},
+                                 {81}});
         requests::report_status(draft, chosen->node, {{chosen->id, status}}, world_->now());
         return "";
       });
@@ -394,7 +397,7 @@ class UpdateScript {
     if (task.desired == TaskState::ready) text += " held";
     if (task.awaits_expected_volumes) text += " if it finds its volumes";
     if (task.desired > TaskState::running) text += " stopping";
-    if (!task.status.error.empty()) text += " \"" + task.status.error + "\"";
+    if (!task.status.error().empty()) text += " \"" + task.status.error() + "\"";
     return text;
   }
 

@@ -411,7 +411,7 @@ class Run {
       text += "; " + task->slot.str() + " v" + std::to_string(task->spec_version) + " " +
               std::string(model::task_state_name(task->status.state)) + "/" +
               std::string(model::task_state_name(task->desired)) +
-              (task->made_for.rollout ? " by update " : " ") + task->status.error;
+              (task->made_for.rollout ? " by update " : " ") + task->status.error();
     }
     return text;
   }

@@ -644,12 +644,22 @@ void fields(auto& visit, Is<model::ContainerStatus> auto& value) {
   SKEP_FIELD(exit_code);
 }
 
+void fields(auto& visit, Is<model::TaskCondition> auto& value) {
+  SKEP_FIELD(kind);
+  SKEP_FIELD(text);
+  SKEP_FIELD(ports);
+  SKEP_FIELD_AS(causes.exit_code, caused_by_exit_code);
+  SKEP_FIELD_AS(causes.out_of_memory, caused_by_out_of_memory);
+  SKEP_FIELD_AS(causes.resources, caused_by_resources);
+  SKEP_FIELD_AS(causes.constraints, caused_by_constraints);
+}
+
 void fields(auto& visit, Is<model::TaskStatus> auto& value) {
   SKEP_FIELD(state);
   SKEP_FIELD_AS(timestamp, timestamp_unix_ns);
   SKEP_FIELD_AS(applied_at, applied_at_unix_ns);
   SKEP_FIELD(message);
-  SKEP_FIELD(error);
+  SKEP_FIELD_AS(conditions.all, conditions);
   SKEP_FIELD(container);
   SKEP_FIELD(local_address);
   SKEP_FIELD(reserves_addresses);
@@ -657,13 +667,7 @@ void fields(auto& visit, Is<model::TaskStatus> auto& value) {
   SKEP_FIELD(nonlocal_volumes);
   SKEP_FIELD(anonymous_volumes);
   SKEP_FIELD(health_checked);
-  SKEP_FIELD(unhealthy);
   SKEP_FIELD(interrupted);
-  SKEP_FIELD(fits_no_node);
-  SKEP_FIELD_AS(causes.exit_code, caused_by_exit_code);
-  SKEP_FIELD_AS(causes.out_of_memory, caused_by_out_of_memory);
-  SKEP_FIELD_AS(causes.resources, caused_by_resources);
-  SKEP_FIELD_AS(causes.constraints, caused_by_constraints);
   SKEP_FIELD(host_ports);
 }
 

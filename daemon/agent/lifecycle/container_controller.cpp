@@ -14,6 +14,7 @@
 #include "core/base/text.hpp"
 #include "core/base/time_text.hpp"
 #include "daemon/agent/containers/log_reader.hpp"
+#include "daemon/agent/containers/log_request.hpp"
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
 #include "daemon/base/clock.hpp"
@@ -167,7 +168,7 @@ asio::awaitable<Result<int64_t>> ContainerController::start() {
   co_return started->pid;
 }
 
-asio::awaitable<Status> ContainerController::reload() {
+asio::awaitable<Result<ContainerController::Reload>> ContainerController::reload() {
   constexpr std::chrono::milliseconds kHandlerPause{20};
   constexpr std::chrono::seconds kHandlerWaitMax{5};
   constexpr std::chrono::seconds kLoadWaitMax{60};
@@ -191,9 +192,10 @@ asio::awaitable<Status> ContainerController::reload() {
     co_await changed().changed_within(kHandlerPause);
     overdue = base::mono_time() - sent >
               (catches_signal(state.pid, signal) ? kHandlerWaitMax : kLoadWaitMax);
-    if (!std::ranges::includes(workers, main_process_children(state.pid))) co_return Status();
+    if (!std::ranges::includes(workers, main_process_children(state.pid)))
+      co_return Reload::accepted;
   }
-  co_return fail(ErrorKind::invalid, std::string(model::kReloadRejected));
+  co_return Reload::rejected;
 }
 
 asio::awaitable<Status> ContainerController::stop(std::string signal,
@@ -248,6 +250,17 @@ asio::awaitable<Status> ContainerController::undo_from(size_t step, Undo extent)
 
 bool ContainerController::is_hidden() const {
   return stored().intended && !describing_ && !node_.table.get(id_);
+}
+
+std::string ContainerController::log_problem() {
+  async::DiskQueue& disk = node_.db->disk();
+  const auto fresh = std::make_shared<std::string>();
+  const auto read = [fresh, logs = container_log_folder(node_.options, id_)] {
+    *fresh = read_log_problem(logs);
+    return Status();
+  };
+  if (!disk.is_behind() && disk.submit(read) && !disk.is_behind()) log_problem_ = *fresh;
+  return log_problem_;
 }
 
 std::string ContainerController::warnings() const {

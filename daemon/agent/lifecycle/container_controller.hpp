@@ -63,9 +63,10 @@ class ContainerController {
   // reason why the container will never start.
   asio::awaitable<Result<int64_t>> start();
   // Gives the running container its owner's current files, and sends it TaskSpec::reload_signal.
-  // Errors: the runtime's or a step's; busy if the process has had no handler for the signal for 5 s;
-  // invalid if it doesn't answer the signal by starting a new child process.
-  asio::awaitable<Status> reload();
+  // The program has accepted them if it answers the signal by starting a new child process.
+  // Errors: the runtime's or a step's; busy if the process has had no handler for the signal for 5 s.
+  enum class Reload : uint8_t { accepted, rejected };
+  asio::awaitable<Result<Reload>> reload();
   // Stops the process, if any, and waits for its exit. `signal` and `grace` default to the spec's
   // values. Errors: the runtime's.
   asio::awaitable<Status> stop(std::string signal = {},
@@ -88,12 +89,9 @@ class ContainerController {
   bool is_hidden() const;
   // The ways in which the container differs from what was asked for. Usually empty.
   std::string warnings() const;
-  // Returns ErrorSource::log_driver if the latest warnings() included a problem with the log
-  // driver. When a task shows those warnings as its error message, it also stores this value, so
-  // that it can clear the message once logging works again.
-  ErrorSource warnings_source() const {
-    return shared_.has_log_problem ? ErrorSource::log_driver : ErrorSource::other;
-  }
+  // Why the container's output doesn't reach its log server; empty if it does. While the disk is
+  // slow, this is the last answer that came in time.
+  std::string log_problem();
   // Notified when the container exits, its health changes, or a background coroutine ends. The
   // ContainerOwner also notifies it when its intent() changes.
   async::Signal& changed() { return shared_.changed; }
@@ -124,6 +122,7 @@ class ContainerController {
   StepContext shared_;
   const std::string& id_;
   std::vector<std::unique_ptr<ContainerStep>> steps_;
+  std::string log_problem_;  // see log_problem()
   std::optional<ProcessExit> exit_;
   std::string failure_;
   bool shown_ = false;          // the container is, or was, in the ContainerTable

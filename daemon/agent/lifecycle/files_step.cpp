@@ -5,7 +5,6 @@
 #include <functional>
 
 #include "daemon/agent/containers/container_files.hpp"
-#include "daemon/agent/containers/log_request.hpp"
 #include "daemon/agent/containers/resolv_conf.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
 #include "daemon/base/log.hpp"
@@ -45,22 +44,6 @@ class FilesStep final : public ContainerStep {
     };
     co_return co_await container_.node.disk.run(std::move(remove_folders));
   }
-
-  std::string warning() const override {
-    async::DiskQueue& disk = container_.node.db->disk();
-    const auto fresh = std::make_shared<std::string>();
-    const std::string logs = container_log_folder(container_.node.options, container_.config.id);
-    const auto read = [fresh, logs] {
-      *fresh = read_log_problem(logs);
-      return Status();
-    };
-    if (!disk.is_behind() && disk.submit(read) && !disk.is_behind()) problem_ = *fresh;
-    container_.has_log_problem = !problem_.empty();
-    return problem_.empty() ? "" : "log driver: " + problem_;
-  }
-
- private:
-  mutable std::string problem_;  // the log driver's, as of the last read that was on time
 };
 
 }  // namespace

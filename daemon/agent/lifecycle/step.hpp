@@ -63,7 +63,6 @@ struct StepContext {
   std::optional<bool> binds_files_only{};  // as in TaskStatus, once the binds were checked
   std::string probe_error{};               // why the last probe had no result; usually empty
   bool create_only = false;                // this preparation makes no network and no process
-  bool has_log_problem = false;            // the latest warnings include one about the log server
 };
 
 // How much of a container's setup to undo, after its process has ended. Each level includes the

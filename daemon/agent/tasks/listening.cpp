@@ -16,6 +16,8 @@
 namespace skep::agent {
 namespace {
 
+using model::ConditionKind;
+
 // Interval for polling whether a task is listening. Doubles each time.
 constexpr std::chrono::milliseconds kListenPauseFirst{5};
 constexpr std::chrono::milliseconds kListenPauseMax{200};
@@ -52,7 +54,7 @@ std::string targets_text(NodeContext& node, const AssignedTask& assigned) {
 }
 
 std::string not_listening_warning(NodeContext& node, const AssignedTask& assigned) {
-  return fmt::format("{} ({})", model::kNotListening, targets_text(node, assigned));
+  return fmt::format("listened on none of its published ports ({})", targets_text(node, assigned));
 }
 
 enum class Listens : uint8_t { on_none, on_some, enough };
@@ -75,24 +77,28 @@ asio::awaitable<Result<Listens>> listens_on_ports(NodeContext& node, const Assig
                                                                    : Listens::on_some;
 }
 
-// The warning about a running task's ports, or an empty string. The published ports are checked only
-// if it `was_warned` before, because a program may close them on purpose.
-asio::awaitable<Result<std::string>> ports_warning(NodeContext& node, const AssignedTask& assigned,
-                                                   bool was_warned) {
+// The condition about a running task's ports, if it deserves one. The published ports are checked
+// only if it `was_warned` before, because a program may close them on purpose.
+asio::awaitable<Result<std::optional<model::TaskCondition>>> ports_condition(
+    NodeContext& node, const AssignedTask& assigned, bool was_warned) {
   const SandboxId sandbox{assigned.task.id.bits};
   const std::set<model::Port> wanted = site_ports(assigned);
+  model::TaskCondition found;
   if (!wanted.empty()) {
     SKEP_CO_TRY_ASSIGN(const auto open, co_await node.sandboxes.listening(sandbox, wanted));
-    std::string warning(model::kSitePortsClosed);
+    found = {ConditionKind::required_ports_closed, "doesn't listen on its port for skep.https:"};
     for (const model::Port port : wanted) {
-      if (!open.contains(port)) warning += " " + std::to_string(port.number);
+      if (open.contains(port)) continue;
+      found.ports.push_back(port.number);
+      found.text += " " + std::to_string(port.number);
     }
-    if (warning != model::kSitePortsClosed) co_return warning;
+    if (!found.ports.empty()) co_return found;
   } else if (was_warned) {
     SKEP_CO_TRY_ASSIGN(const Listens listens, co_await listens_on_ports(node, assigned));
-    if (listens == Listens::on_none) co_return not_listening_warning(node, assigned);
+    found = {ConditionKind::not_listening, not_listening_warning(node, assigned)};
+    if (listens == Listens::on_none) co_return found;
   }
-  co_return std::string();
+  co_return std::nullopt;
 }
 
 }  // namespace
@@ -116,19 +122,19 @@ asio::awaitable<std::string> TaskController::await_listening() {
     }
     if (!announced && base::mono_time() - begun >= announce_after) {
       announced = true;
-      // A slow start is no error. The CLI's progress shows a message that begins with "waiting".
       stored_.status.message =
           fmt::format("waiting up to {} s for a listener on {}", limit.count() / 1000,
                       targets_text(node_, stored_.assigned));
-      publish_status();
+      set({ConditionKind::awaits_listener, stored_.status.message});
     }
     co_await container_.changed().changed_within(backoff.next());
   }
   co_return "";
 }
 
-bool TaskController::shows_closed_port() const {
-  return stored_.status.error.starts_with(model::kSitePortsClosed);
+bool TaskController::has_closed_ports() const {
+  return stored_.status.conditions.has(ConditionKind::required_ports_closed) ||
+         stored_.status.conditions.has(ConditionKind::not_listening);
 }
 
 asio::awaitable<void> TaskController::check_ports() {
@@ -138,17 +144,16 @@ asio::awaitable<void> TaskController::check_ports() {
     ports_due_ = true;
     co_return;
   }
-  std::string& shown = stored_.status.error;
-  const bool was_warned = shown.starts_with(model::kNotListening) || shows_closed_port();
-  ports_closed_ = was_warned;
+  const bool was_warned = has_closed_ports();
   if (was_warned && node_.networks.cluster.awaits_ports()) co_return;
-  const Result<std::string> warning = co_await ports_warning(node_, stored_.assigned, was_warned);
-  if (!warning) co_return warn(warning.error());
-  ports_closed_ = !warning->empty();
-  if (!goes_on() || !(was_warned || ports_closed_)) co_return;
-  const std::string text = ports_closed_ ? *warning : container_.warnings();
-  if (std::exchange(shown, text) != text) publish_status();
-  set_error_source(ports_closed_ ? ErrorSource::other : container_.warnings_source());
+  const auto found = co_await ports_condition(node_, stored_.assigned, was_warned);
+  if (!found) co_return warn(found.error());
+  if (!goes_on()) co_return;
+  model::Conditions conditions = stored_.status.conditions;
+  conditions.clear(ConditionKind::required_ports_closed);
+  conditions.clear(ConditionKind::not_listening);
+  if (*found) conditions.set(**found);
+  if (std::exchange(stored_.status.conditions, conditions) != conditions) publish_status();
 }
 
 }  // namespace skep::agent

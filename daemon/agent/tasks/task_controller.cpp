@@ -21,6 +21,7 @@
 
 namespace skep::agent {
 
+using model::ConditionKind;
 using model::TaskState;
 using namespace asio::experimental::awaitable_operators;  // || on awaitables
 
@@ -152,13 +153,6 @@ TaskController::TaskController(NodeContext& node, const Tasks& tasks, Report rep
   // agent.db has no row for this task: either it is new, or the database was lost. So start from
   // the status that the managers have, which is later checked against the real container.
   stored_.status = stored_.assigned.task.status;
-  if (has_process(stored_.status) && !stored_.status.error.empty()) {
-    // A running task's error comes from its health check or its log driver, and is cleared when
-    // that component recovers. The managers don't store which of the two it was, so guess. Without
-    // an error_source, the error would never be cleared.
-    stored_.error_source =
-        stored_.status.health_checked ? ErrorSource::health_check : ErrorSource::log_driver;
-  }
   const TaskState state = stored_.status.state;
   stored_.container.intended = state >= TaskState::preparing && state <= TaskState::running;
   // We have only the task status from the managers, which doesn't tell whether the container has
@@ -226,9 +220,7 @@ void TaskController::interrupt() {
 }
 
 void TaskController::note_runtime_recovery() {
-  if (erased_ || retried_error_.empty() || stored_.status.error != retried_error_) return;
-  stored_.status.error.clear();
-  publish_status();
+  if (!erased_) clear(ConditionKind::retrying);
 }
 
 ContainerOwner::Intent TaskController::intent() const {
@@ -278,19 +270,19 @@ asio::awaitable<void> TaskController::step() {
     co_await container_.changed().changed();
   } else if (state > TaskState::running) {
     co_await ended_step();
-  } else if (unwanted() || stored_.status.unhealthy) {
+  } else if (unwanted() || stored_.status.is_unhealthy()) {
     co_await shut_down_step();
   } else if (state < TaskState::accepted) {
-    advance(TaskState::accepted, "accepted", "");
+    advance(TaskState::accepted, "accepted");
   } else if (state == TaskState::accepted) {
-    advance(TaskState::preparing, "preparing", "");
+    advance(TaskState::preparing, "preparing");
   } else if (state == TaskState::preparing) {
     co_await prepare_step();
   } else if (state == TaskState::ready) {
     if (stored_.assigned.task.desired == TaskState::ready) {
       co_await container_.changed().changed();
     } else if (was_prepared()) {
-      advance(TaskState::starting, "starting", "");
+      advance(TaskState::starting, "starting");
     } else {
       co_await prepare_step();
     }
@@ -321,12 +313,12 @@ asio::awaitable<void> TaskController::prepare_step() {
   recheck_owner();  // its exit may be why the preparation has failed
   if (unwanted()) co_return;
   if (prepared) {
-    advance(TaskState::ready, "prepared", "");
+    advance(TaskState::ready, "prepared");
   } else if (is_temporary(prepared.error().kind)) {
     report_retry(prepared.error());
     co_await pause();
   } else {
-    advance(TaskState::rejected, status.message, prepared.error().message);
+    end_as(TaskState::rejected, prepared.error().message);
   }
 }
 
@@ -402,13 +394,13 @@ asio::awaitable<void> TaskController::start_step() {
     wake_sidecars();
     if (!stored_.status.health_checked) co_return;
     // Report the container's id and pid now: with a health check, RUNNING may be minutes away.
-    stored_.status.error.clear();
+    stored_.status.conditions.clear(ConditionKind::retrying);
     publish_status();
   } else if (is_temporary(pid.error().kind)) {
     report_retry(pid.error());
     co_await pause();
   } else {
-    advance(TaskState::failed, stored_.status.message, pid.error().message);
+    end_as(TaskState::failed, pid.error().message);
   }
 }
 
@@ -421,16 +413,20 @@ asio::awaitable<void> TaskController::starting_step() {
   }
   std::string not_listening;
   if (!checked) not_listening = co_await await_listening();
-  // An update would go on at once if the first report of RUNNING didn't name a site's closed port.
+  // An update would go on at once if the first report of RUNNING didn't name a closed port.
   co_await check_ports();
   ports_due_ = true;
   if (!goes_on()) co_return;
-  if (!not_listening.empty()) warn({ErrorKind::deadline, not_listening});
-  // Put warnings in the status's error field, which is the only text that `service ps` shows.
-  const std::string warnings = shows_closed_port() ? stored_.status.error : container_.warnings();
-  advance(TaskState::running, "started", warnings.empty() ? not_listening : warnings);
+  model::Conditions& conditions = stored_.status.conditions;
+  if (!not_listening.empty()) {
+    warn({ErrorKind::deadline, not_listening});
+    if (!has_closed_ports()) conditions.set({ConditionKind::not_listening, not_listening});
+  }
+  if (std::string warnings = container_.warnings(); !warnings.empty())
+    conditions.set({ConditionKind::degraded, std::move(warnings)});
+  conditions.clear(ConditionKind::probe_failed);
+  advance(TaskState::running, "started");
   wake_sidecars();
-  if (!shows_closed_port()) set_error_source(container_.warnings_source());
 }
 
 asio::awaitable<void> TaskController::running_step() {
@@ -438,7 +434,7 @@ asio::awaitable<void> TaskController::running_step() {
   if (!goes_on()) co_return;
   const bool watches_logs = sends_logs(container_.config().spec);
   if (watches_logs) note_log_problem();
-  if (ports_due_ || ports_closed_) {
+  if (ports_due_ || has_closed_ports()) {
     co_await check_ports();
   } else if (watches_logs) {
     co_await container_.changed().changed_within(node_.options.log_problem_period);
@@ -454,47 +450,42 @@ asio::awaitable<void> TaskController::reload_step() {
   reserve_endpoints();
   warn_on_error(save_container(), "task " + id().str());
   // A network that can't be joined doesn't hold back the files.
+  auto kind = ConditionKind::reload_failed;
   if (version != reloaded_version_) {
-    const Status reloaded = co_await container_.reload();
-    if (reloaded) reloaded_version_ = version;
-    if (done) done = reloaded;
+    const Result<ContainerController::Reload> reloaded = co_await container_.reload();
+    if (reloaded == ContainerController::Reload::accepted) {
+      reloaded_version_ = version;
+    } else if (done && reloaded) {
+      kind = ConditionKind::reload_rejected;
+      done = fail(ErrorKind::invalid, "the program has rejected its new files");
+    } else if (done) {
+      done = fail(reloaded.error());
+    }
   }
+  if (!done && (std::exchange(reload_due_, true) || !goes_on())) co_return;
+  model::Conditions conditions = stored_.status.conditions;
+  conditions.clear(ConditionKind::reload_failed);
+  conditions.clear(ConditionKind::reload_rejected);
+  if (!done) conditions.set({kind, "can't apply a change: " + done.error().message});
+  if (std::exchange(stored_.status.conditions, conditions) != conditions) publish_status();
   if (done) {
     delay_.reset();
-    retried_error_.clear();
-    if (!stored_.status.error.starts_with(model::kReloadFails)) co_return;
-    stored_.status.error.clear();
-    publish_status();
-  } else if (!std::exchange(reload_due_, true) && goes_on()) {
-    stored_.status.error = std::string(model::kReloadFails) + ": " + done.error().message;
-    if (std::exchange(retried_error_, stored_.status.error) != stored_.status.error)
-      publish_status();
+  } else {
     co_await pause();
   }
 }
 
 void TaskController::note_log_problem() {
-  std::string& shown = stored_.status.error;
-  const std::string warnings = container_.warnings();
-  if (shown == warnings || stored_.error_source == ErrorSource::health_check || shows_closed_port())
-    return;
-  if (container_.warnings_source() == ErrorSource::log_driver) {
-    warn({ErrorKind::unavailable, warnings});
-  } else if (stored_.error_source != ErrorSource::log_driver) {
-    return;
+  const std::string problem = container_.log_problem();
+  if (problem.empty()) {
+    clear(ConditionKind::logs_undelivered);
+  } else if (set({ConditionKind::logs_undelivered, "log driver: " + problem})) {
+    warn({ErrorKind::unavailable, "log driver: " + problem});
   }
-  shown = warnings;
-  set_error_source(container_.warnings_source());
-  publish_status();
-}
-
-void TaskController::set_error_source(ErrorSource source) {
-  if (std::exchange(stored_.error_source, source) == source) return;
-  warn_on_error(node_.db->put(stored_), "task " + id().str());
 }
 
 bool TaskController::goes_on() const {
-  return !container_.exit() && !unwanted() && !stored_.status.unhealthy;
+  return !container_.exit() && !unwanted() && !stored_.status.is_unhealthy();
 }
 
 void TaskController::note_health() {
@@ -503,19 +494,13 @@ void TaskController::note_health() {
   const bool is_unhealthy = checked->condition == health::Condition::unhealthy;
   std::string failure = container_.probe_error();
   if (failure.empty() || is_unhealthy) failure = health::last_failure(*checked);
-  model::TaskStatus& status = stored_.status;
-  const std::string shown = stored_.error_source == ErrorSource::health_check ? status.error : "";
-  status.unhealthy = is_unhealthy;
-  if (status.unhealthy) {
-    status.error = "unhealthy container: " + failure;
-  } else if (failure != shown && !shows_closed_port() && base::mono_time() >= next_probe_report_) {
-    status.error = failure.empty() ? container_.warnings() : failure;
-    set_error_source(failure.empty() ? container_.warnings_source() : ErrorSource::health_check);
-  } else {
-    return;
+  if (is_unhealthy) {
+    set({ConditionKind::unhealthy, "unhealthy container: " + failure});
+  } else if (base::mono_time() >= next_probe_report_) {
+    const auto kind = ConditionKind::probe_failed;
+    if (failure.empty() ? clear(kind) : set({kind, failure}))
+      next_probe_report_ = base::mono_time() + kProbeReportPauseMin;
   }
-  next_probe_report_ = base::mono_time() + kProbeReportPauseMin;
-  publish_status();
 }
 
 void TaskController::note_exit_code() {
@@ -535,13 +520,13 @@ void TaskController::end_by_exit() {
       model::label_value(stored_.assigned.service_labels, model::kWrittenForLabel) == "machine")
     error = "a process was killed for lack of memory";
   if (error.empty()) {
-    advance(TaskState::complete, "finished", "");
+    advance(TaskState::complete, "finished");
   } else {
     const ProcessExit ended = *container_.exit();
+    model::ErrorCauses causes;
     if (!ended.vanished && ended.failure.empty() && ended.lost.empty())
-      stored_.status.causes = {.exit_code = ended.exit_code != 0,
-                               .out_of_memory = ended.oom_killed};
-    advance(TaskState::failed, stored_.status.message, error);
+      causes = {.exit_code = ended.exit_code != 0, .out_of_memory = ended.oom_killed};
+    end_as(TaskState::failed, error, causes);
   }
 }
 
@@ -561,7 +546,7 @@ asio::awaitable<Status> TaskController::drain_and_stop() {
     // Limit an unhealthy task's drain time (the wait before it is stopped) to the default. A longer
     // time lets proxies that poll the API notice that a task is stopping. But the API shows an
     // unhealthy task as running until it has stopped, so waiting longer wouldn't help.
-    if (stored_.status.unhealthy) wait = std::min(wait, model::kDrainDefault);
+    if (stored_.status.is_unhealthy()) wait = std::min(wait, model::kDrainDefault);
     const auto end = base::mono_time() + wait;
     // Stop waiting if the service is removed, since no other task could take over the requests.
     while (!container_.exit() && base::mono_time() < end &&
@@ -586,13 +571,13 @@ asio::awaitable<void> TaskController::shut_down_step() {
   // the unmount fails, ended_step() tries again.
   const Status handed_over = co_await container_.undo(Undo::hand_over);
   if (!handed_over) warn(handed_over.error());
-  if (stored_.status.unhealthy) {
-    advance(TaskState::failed, stored_.status.message, stored_.status.error);
+  if (stored_.status.is_unhealthy()) {
+    advance(TaskState::failed, stored_.status.message);
   } else {
     // Delay the cleanup: ending the runtime's helper processes would slow the replacement's start.
     constexpr std::chrono::seconds kReleaseDelay{3};
     release_at_ = base::mono_time() + kReleaseDelay;
-    advance(TaskState::shutdown, "shutdown", "");
+    advance(TaskState::shutdown, "shutdown");
   }
 }
 
@@ -638,7 +623,12 @@ asio::awaitable<Status> TaskController::erase_once() {
   co_return Status();
 }
 
-void TaskController::advance(TaskState state, std::string_view message, std::string error) {
+void TaskController::end_as(TaskState state, std::string why, model::ErrorCauses causes) {
+  stored_.status.conditions.set({ConditionKind::failed, std::move(why), causes});
+  advance(state, stored_.status.message);
+}
+
+void TaskController::advance(TaskState state, std::string_view message) {
   if (state <= stored_.status.state) return;
   // The container of a task that received traffic has exited, but its network interfaces may still
   // exist. Report that in `reserves_addresses`: while that field is set, all nodes keep their
@@ -654,20 +644,32 @@ void TaskController::advance(TaskState state, std::string_view message, std::str
   }
   stored_.status.state = state;
   stored_.status.message = message;
-  stored_.status.error = std::move(error);
-  retried_error_.clear();
+  std::erase_if(stored_.status.conditions.all, [&](const model::TaskCondition& one) {
+    if (state > TaskState::running)
+      return one.kind != ConditionKind::failed && one.kind != ConditionKind::unhealthy;
+    return one.kind == ConditionKind::retrying || one.kind == ConditionKind::awaits_listener;
+  });
   delay_.reset();
   publish_status();
 }
 
 void TaskController::report_retry(const Error& error) {
-  if (stored_.status.unhealthy) return warn(error);  // the status keeps the reason for its end
+  if (stored_.status.is_unhealthy()) return warn(error);  // the status keeps the reason for its end
   std::string text = node_.runtime_status.error;
   if (text.empty() || error.kind != ErrorKind::unavailable) text = error.message;
-  retried_error_ = text;
-  if (text == stored_.status.error) return;
-  stored_.status.error = std::move(text);
-  publish_status();
+  set({ConditionKind::retrying, std::move(text)});
+}
+
+bool TaskController::set(model::TaskCondition condition) {
+  const bool changed = stored_.status.conditions.set(std::move(condition));
+  if (changed) publish_status();
+  return changed;
+}
+
+bool TaskController::clear(ConditionKind kind) {
+  const bool changed = stored_.status.conditions.clear(kind);
+  if (changed) publish_status();
+  return changed;
 }
 
 void TaskController::warn(const Error& error) const {

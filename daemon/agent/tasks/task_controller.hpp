@@ -9,7 +9,7 @@
 //
 // The state never goes backwards. Before the task goes on, each change is saved on disk, shown in
 // the node's API and reported. If the container runtime or the registry is unavailable, the state
-// stays, status.error says why, and the call is retried with backoff, or as soon as the runtime is
+// stays, a condition says why, and the call is retried with backoff, or as soon as the runtime is
 // back. Such an outage never affects a running task.
 //
 // RUNNING means that the task accepts connections, so balancers and rolling updates wait for it. A
@@ -64,8 +64,8 @@ class TaskController final : private ContainerOwner {
   // Stops the task for the machine's shutdown, or because a sidecar loses its network, unless it is
   // stopping already. Requires: it hasn't ended.
   void interrupt();
-  // Call when the container runtime is back after an outage. Clears the outage's error from the
-  // task's status at once, before the failed operation has been retried. The retry may take long,
+  // Call when the container runtime is back after an outage. Clears the condition `retrying`
+  // at once, before the failed operation has been retried. The retry may take long,
   // because the runtime first rolls back any container creation that the outage interrupted.
   void note_runtime_recovery();
 
@@ -109,12 +109,8 @@ class TaskController final : private ContainerOwner {
   bool goes_on() const;
   // Brings the status up to date with the container's health.
   void note_health();
-  // Sets the error in the task's status while the container's log output doesn't reach its log
-  // server, and clears it afterwards. An error from a failing health check is not overwritten.
+  // Brings the condition logs_undelivered up to date.
   void note_log_problem();
-  // Records in agent.db whether status.error came from the health check or the log driver, so that
-  // the error can be cleared when that source recovers, even after a restart of skepd.
-  void set_error_source(ErrorSource source);
   asio::awaitable<Status> drain_and_stop();
   asio::awaitable<Status> erase_once();
 
@@ -122,11 +118,10 @@ class TaskController final : private ContainerOwner {
   // Waits until the task listens on its published ports. Returns a warning if it listens on none of
   // them in time.
   asio::awaitable<std::string> await_listening();
-  // Brings a running task's warning about its ports up to date, or waits until that is due.
+  // Brings a running task's conditions about its ports up to date, or waits until that is due.
   asio::awaitable<void> check_ports();
-  // Whether the task's error names a closed port of the label skep.https. No other warning may
-  // replace that one, because it holds an update back.
-  bool shows_closed_port() const;
+  // Whether the task has one of those conditions.
+  bool has_closed_ports() const;
 
   // sidecars.cpp defines the following, and explains the terms.
   bool is_sidecar() const { return !container_.config().spec.network_of.empty(); }
@@ -143,7 +138,13 @@ class TaskController final : private ContainerOwner {
   void wake_sidecars();
   void interrupt_sidecars();
 
-  void advance(model::TaskState state, std::string_view message, std::string error);
+  // Enters and reports `state`, without the conditions that don't outlast the present one.
+  void advance(model::TaskState state, std::string_view message);
+  // Advances to `state`, which is FAILED or REJECTED, with the condition `failed`.
+  void end_as(model::TaskState state, std::string why, model::ErrorCauses causes = {});
+  // These change one condition. If it was different, they report the status and return true.
+  bool set(model::TaskCondition condition);
+  bool clear(model::ConditionKind kind);
   void report_retry(const Error& error);  // reports the error without changing the task's state
   void warn(const Error& error) const;
   void publish_status();
@@ -168,12 +169,10 @@ class TaskController final : private ContainerOwner {
   bool erased_ = false;          // nothing is left on the node
   bool awaits_volumes_ = false;
   bool drained_ = false;
-  bool ports_due_ = true;      // check_ports() should look now
-  bool ports_closed_ = false;  // its last look led to a warning
+  bool ports_due_ = true;  // check_ports() should look now
   // What reload_step() has applied. Neither is stored: a restarted skepd applies everything again.
   uint64_t reloaded_version_ = 0;  // the spec version whose files the program was told to read
   bool reload_due_ = true;
-  std::string retried_error_;  // what report_retry() last reported in the present state
   Backoff delay_{node_.options.retry_first, node_.options.retry_max};
   base::MonoTime next_probe_report_;
 };

@@ -134,7 +134,7 @@ std::set<model::TaskId> TaskSet::lost_tasks() const {
     // tasks.
     if (!task->stored().assigned.task.wanted()) continue;
     const model::TaskStatus& status = task->stored().status;
-    if (status.state > model::TaskState::running || status.unhealthy || status.interrupted)
+    if (status.state > model::TaskState::running || status.is_unhealthy() || status.interrupted)
       lost.insert(id);
   }
   return lost;

@@ -100,6 +100,7 @@ struct TaskView {
   };
   model::Task task;  // service_name is not part of the JSON: clients look it up by ServiceID
   model::TaskSpec spec;
+  std::string error;                    // Status.Err, which stands for the task's conditions
   std::vector<Attachment> attachments;  // printed only
   uint64_t job_iteration = 0;           // printed only; 0: not a job's task
   bool operator==(const TaskView&) const = default;

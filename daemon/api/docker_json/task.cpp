@@ -102,7 +102,7 @@ const Rows<TaskView> kTaskStatusRows = {
     {"Timestamp", SKEP_AT(task.status.timestamp)},
     {"State", SKEP_AT(task.status.state)},
     {"Message", SKEP_AT(task.status.message)},
-    {"Err", SKEP_AT(task.status.error), Show::if_not_empty},
+    {"Err", SKEP_AT(error), Show::if_not_empty},
     {"ContainerStatus", SKEP_AT(task.status.container), Show::if_not_null},
     {"PortStatus", &print_port_status},
 };

@@ -14,6 +14,7 @@
 
 #include <fmt/format.h>
 #include <algorithm>
+#include "core/base/text.hpp"
 #include "core/orchestrator/restart.hpp"
 #include "core/rules/modes.hpp"
 #include "core/status/services.hpp"
@@ -144,7 +145,8 @@ struct AlikeSlots {
 // number of replicas in its group.
 std::vector<std::pair<store::Row<model::Task>, uint64_t>> fold_slots(const store::View& store,
                                                                      const TaskRows& tasks) {
-  using States = std::multiset<std::tuple<model::TaskState, model::TaskState, bool, bool>>;
+  using Kinds = std::vector<model::ConditionKind>;
+  using States = std::multiset<std::tuple<model::TaskState, model::TaskState, Kinds, bool>>;
   std::map<model::ServiceId, std::map<model::Slot, TaskRows>> services;
   for (const auto& task : tasks) services[task->service][task->slot].push_back(task);
   std::vector<std::pair<store::Row<model::Task>, uint64_t>> folded;
@@ -155,7 +157,10 @@ std::vector<std::pair<store::Row<model::Task>, uint64_t>> fold_slots(const store
       States states;
       uint64_t version = 0;
       for (const auto& task : rows) {
-        states.emplace(task->desired, task->status.state, task->status.error.empty(),
+        Kinds kinds;
+        for (const model::TaskCondition& one : task->status.conditions.all)
+          kinds.push_back(one.kind);
+        states.emplace(task->desired, task->status.state, std::move(kinds),
                        is_on_silent_node(store, *task));
         version = std::max(version, task->meta.version);
       }
@@ -168,6 +173,18 @@ std::vector<std::pair<store::Row<model::Task>, uint64_t>> fold_slots(const store
     }
   }
   return folded;
+}
+
+// An object with the text of each condition, by the name of its kind.
+std::string conditions_json(const model::Conditions& conditions) {
+  std::string members;
+  for (const model::TaskCondition& one : conditions.all) {
+    if (model::condition_name(one.kind).empty()) continue;
+    model::append_item(members, ",",
+                       fmt::format(R"("{}":{})", model::condition_name(one.kind),
+                                   docker_json::text_to_json(one.text)));
+  }
+  return "{" + members + "}";
 }
 
 Result<List> select_tasks(const store::View& store, const Request& request) {
@@ -199,9 +216,9 @@ Result<List> select_tasks(const store::View& store, const Request& request) {
   };
   if (!request.query_flag("fold")) return list_of(std::move(tasks), print);
   return list_of(fold_slots(store, tasks), [&store, print](const auto& entry) mutable {
-    return fmt::format(R"({{"Slots":{},"NodeDown":{},"FitsNoNode":{},{})", entry.second,
+    return fmt::format(R"({{"Slots":{},"NodeDown":{},"Conditions":{},{})", entry.second,
                        is_on_silent_node(store, *entry.first),
-                       !entry.first->node && entry.first->status.fits_no_node,
+                       conditions_json(entry.first->status.conditions),
                        print(entry.first).substr(1));
   });
 }

@@ -117,7 +117,7 @@ class Tracer {
 
   Outcome from_task() {
     if (task_->status.state != model::TaskState::running || !store_.node(task_->node)) {
-      const std::string& why = task_->status.error;
+      const std::string why = task_->status.error();
       say("Task {} isn't running{}{}.", label(*task_), why.empty() ? "" : ": ", why);
       return Outcome::fails;
     }

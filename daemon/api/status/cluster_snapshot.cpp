@@ -115,7 +115,7 @@ nlohmann::json short_row(const ClusterSnapshot& snapshot, const model::Task& tas
   if (!task.slot.node) json["Slot"] = task.slot.number;
   if (const model::NodeId node = task.slot.node ? task.slot.node : task.node)
     json["Node"] = node.str();
-  if (!task.status.error.empty()) json["Error"] = task.status.error;
+  if (task.status.conditions.worst()) json["Error"] = task.status.error();
   const store::Row<model::Service> service = view.service(task.service);
   if (service && service->spec_version != task.spec_version &&
       update::replaces_tasks(view.spec_of(task)->task, view.spec_of(*service)->task)) {

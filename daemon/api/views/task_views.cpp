@@ -99,9 +99,9 @@ docker_json::TaskView TaskViews::of(const model::Task& task) {
     view.job_iteration = std::min(task.spec_version, service->job->iteration);
   }
   if (task.ended()) view.task.status.host_ports.clear();  // also if the managers ended it
-  std::string& error = view.task.status.error;
-  if (serves && service && error.empty()) error = port_warning(task, *service);
-  if (!view.spec.container.mounts.empty()) add_move_warnings(store_, task, error);
+  view.error = task.status.error();
+  if (serves && service && view.error.empty()) view.error = port_warning(task, *service);
+  if (!view.spec.container.mounts.empty()) add_move_warnings(store_, task, view.error);
   return view;
 }
 

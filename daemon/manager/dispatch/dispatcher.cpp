@@ -205,7 +205,7 @@ Result<std::vector<requests::StatusReport>> read_reports(const rpc::StatusReques
       return fail(ErrorKind::too_large, "several status updates of one task in one call");
     if (task && observed) {
       escape(&observed->message);
-      escape(&observed->error);
+      for (model::TaskCondition& condition : observed->conditions.all) escape(&condition.text);
       if (observed->container) escape(&observed->container->container_id);
       reports.push_back({*task, std::move(*observed)});
     } else if (!std::exchange(logged, true)) {

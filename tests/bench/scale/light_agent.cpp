@@ -138,7 +138,7 @@ agent::TaskReport LightAgent::report_of(model::TaskId id, const Task& task) {
   if (task.state == TaskState::running) container.pid = 100'000 + task.number;
   if (task.state == TaskState::failed) {
     container.exit_code = 1;
-    status.error = "task: non-zero exit (1)";
+    status.conditions.set({model::ConditionKind::failed, "task: non-zero exit (1)"});
   }
   return {id, std::move(status)};
 }

@@ -194,7 +194,7 @@ model::TaskStatus Node::last(const AssignedTask& task) const {
 bool Node::is(const AssignedTask& task, model::TaskState state) {
   const bool reached = until([&] { return last(task).state >= state; });
   const model::TaskStatus status = last(task);
-  UNSCOPED_INFO("state " << model::task_state_name(status.state) << ", error: " << status.error);
+  UNSCOPED_INFO("state " << model::task_state_name(status.state) << ", error: " << status.error());
   return reached && status.state == state;
 }
 

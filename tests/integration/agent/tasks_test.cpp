@@ -84,7 +84,7 @@ TEST_CASE("task lifecycle on real drivers") {
     const AssignedTask second = node.task(2, kServe);
     node.assign({first, second});
     CHECK(node.until([&] {
-      return node.last(second).error.starts_with("runtime containerd is not reachable");
+      return node.last(second).error().starts_with("runtime containerd is not reachable");
     }));
     CHECK(node.last(first).state == TaskState::running);
     node.start_containerd();
@@ -111,7 +111,7 @@ TEST_CASE("a failed process is reported with its exit code") {
   const AssignedTask bad = node.task(1, "echo bye; exit 9");
   node.assign({bad});
   REQUIRE(node.is(bad, TaskState::failed));
-  CHECK(node.last(bad).error == "task: non-zero exit (9)");
+  CHECK(node.last(bad).error() == "task: non-zero exit (9)");
   CHECK(node.until([&] { return log_text(node, container_id_of(bad.task.id)) == "O:bye\n"; }));
 }
 

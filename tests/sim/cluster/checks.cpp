@@ -21,7 +21,7 @@ std::string task_text(const model::Task& task) {
   return short_name(task) + " v" + std::to_string(task.spec_version) + " " +
          std::string(model::task_state_name(task.status.state)) + "/" +
          std::string(model::task_state_name(task.desired)) +
-         (task.node ? " on " + host_name(host_of(task.node)) : " " + task.status.error) +
+         (task.node ? " on " + host_name(host_of(task.node)) : " " + task.status.error()) +
          (task.made_for.rollout ? " by_update" : "") +
          (task.stops_for.successor ? " outgoing" : "") +
          (task.stops_for.lost_node ? " lost_node" : "");

@@ -38,7 +38,7 @@ bool has_room(const store::View& view, const model::ServiceSpec& spec) {
 bool has_lost_its_data(const store::View& view, const model::Service& service) {
   bool lost = false;
   view.each_task_of_service(service.id, [&](const store::Row<model::Task>& task) {
-    const std::string& error = task->status.error;
+    const std::string error = task->status.error();
     for (const char* why :
          {"it has left the cluster", "constraints not satisfied", " is on ", "on both"})
       lost |= error.starts_with("waiting for") && error.find(why) != std::string::npos;

@@ -39,7 +39,7 @@ TEST_CASE("killing a container fails its task, and waiters get the exit code") {
   REQUIRE(code.has_value());
   CHECK(*code == 137);
   CHECK(node.world.is(node.task, TaskState::failed));
-  CHECK(node.world.last(node.task).error == "task: non-zero exit (137)");
+  CHECK(node.world.last(node.task).error() == "task: non-zero exit (137)");
 }
 
 TEST_CASE("waiting for a container that was never started returns at once") {

@@ -55,7 +55,7 @@ TEST_CASE_METHOD(CheckedNode, "a task is starting until its health check passes,
   assign();
   await_probes(5);
   CHECK(status().state == TaskState::starting);
-  CHECK(status().error == "the health check exited with 1: no database");
+  CHECK(status().error() == "the health check exited with 1: no database");
   for (const TaskReport& report : world.reports) {
     if (report.status.state == TaskState::starting) CHECK(report.status.health_checked);
   }
@@ -65,7 +65,7 @@ TEST_CASE_METHOD(CheckedNode, "a task is starting until its health check passes,
   CHECK(world.reports.size() == reports);
   runtime.exec_exit = 0;
   REQUIRE(world.is(task, TaskState::running));
-  CHECK(status().error.empty());
+  CHECK(status().error().empty());
   CHECK(std::ranges::count(world.events, "health_status: healthy", &NodeEvent::action) == 1);
 }
 
@@ -74,7 +74,7 @@ TEST_CASE_METHOD(CheckedNode,
   run();
   runtime.stop_hangs = true;
   fail_with("stuck");
-  REQUIRE(world.until([&] { return status().unhealthy; }));
+  REQUIRE(world.until([&] { return status().is_unhealthy(); }));
   CHECK(status().state == TaskState::running);
   CHECK(shown().value().condition == Condition::unhealthy);
   runtime.exec_exit = 0;  // too late
@@ -82,7 +82,7 @@ TEST_CASE_METHOD(CheckedNode,
   runtime.stop_hangs = false;
   runtime.changed.notify();
   REQUIRE(world.is(task, TaskState::failed));
-  CHECK(status().error == "unhealthy container: the health check exited with 1: stuck");
+  CHECK(status().error() == "unhealthy container: the health check exited with 1: stuck");
   CHECK(status().container->exit_code == 143);
 }
 
@@ -120,7 +120,7 @@ TEST_CASE_METHOD(CheckedNode, "a health check that can't start or end fails its 
   }
   assign();
   REQUIRE(world.is(task, TaskState::failed));
-  CHECK(status().error == "unhealthy container: the health check " + reason);
+  CHECK(status().error() == "unhealthy container: the health check " + reason);
   CHECK(runtime.hung_execs.empty());
 }
 
@@ -132,7 +132,7 @@ TEST_CASE_METHOD(CheckedNode, "a probe that the runtime can't run doesn't count"
   REQUIRE(world.until([&] { return runtime.busy["exec_start"] + runtime.exec_waits_lost == 0; }));
   await_probes(1);
   CHECK(status().state == TaskState::running);
-  CHECK_FALSE(status().unhealthy);
+  CHECK_FALSE(status().is_unhealthy());
 }
 
 TEST_CASE_METHOD(CheckedNode, "a silent runtime or a full disk is reported, and fails no check") {
@@ -142,7 +142,7 @@ TEST_CASE_METHOD(CheckedNode, "a silent runtime or a full disk is reported, and 
   runtime.exec_start_outcome =
       fail(GENERATE(ErrorKind::deadline, ErrorKind::exhausted), "the reason");
   await_probes(2);
-  CHECK(status().error == "the health check has no result: the reason");
+  CHECK(status().error() == "the health check has no result: the reason");
   CHECK(shown().value().condition == Condition::healthy);
 }
 
@@ -151,7 +151,7 @@ TEST_CASE_METHOD(CheckedNode, "a probe that was cancelled isn't reported") {
   run();
   runtime.exec_start_outcome = fail(ErrorKind::cancelled, "the reason");
   await_probes(2);
-  CHECK(status().error.empty());
+  CHECK(status().error().empty());
 }
 
 TEST_CASE_METHOD(CheckedNode,
@@ -170,7 +170,7 @@ TEST_CASE_METHOD(CheckedNode,
   CHECK(shown().value().failures == before.failures);
   CHECK(shown().value().log.back().output == before.log.back().output);
   runtime.exec_exit = 0;
-  CHECK(world.until([&] { return status().error.empty(); }));
+  CHECK(world.until([&] { return status().error().empty(); }));
   CHECK(runtime.hung_execs.empty());
 }
 
@@ -184,7 +184,7 @@ TEST_CASE_METHOD(CheckedNode,
   runtime.end(World::id(task), 4);
   world.start_agent();
   REQUIRE(world.is(task, TaskState::failed));
-  CHECK(status().error == "task: non-zero exit (4)");
+  CHECK(status().error() == "task: non-zero exit (4)");
 }
 
 TEST_CASE_METHOD(CheckedNode, "an agent that lost its database goes on with the image's check") {
@@ -198,7 +198,7 @@ TEST_CASE_METHOD(CheckedNode, "an agent that lost its database goes on with the 
   fail_with("");
   assign();
   CHECK(world.is(task, TaskState::failed));
-  CHECK(status().unhealthy);
+  CHECK(status().is_unhealthy());
 }
 
 TEST_CASE_METHOD(CheckedNode, "a check's output isn't shown while the node lacks the secrets") {
@@ -232,7 +232,7 @@ TEST_CASE_METHOD(CheckedNode, "a task runs at once if its check is disabled or h
     warning = "no health check runs: neither the service nor the image has a command for it";
   }
   run();
-  CHECK(status().error == warning);
+  CHECK(status().error() == warning);
   CHECK_FALSE(status().health_checked);
   CHECK_FALSE(shown());
 }
@@ -249,7 +249,7 @@ TEST_CASE("the first report that a site's task runs names its closed port") {
   world.bring_up({site});
   for (const TaskReport& one : world.reports) {
     if (one.status.state == TaskState::running)
-      CHECK(one.status.error == "doesn't listen on its port for skep.https: 81");
+      CHECK(one.status.error() == "doesn't listen on its port for skep.https: 81");
   }
 }
 

@@ -19,7 +19,7 @@ TEST_CASE("a tag that the node has is pulled again by a deploy, but not by a res
   task.task.made_for.restart = GENERATE(false, true);
   world.bring_up({task});
   CHECK(world.runtime.pulls == (task.task.made_for.restart ? 0 : 1));
-  CHECK(world.last(task).error.empty());
+  CHECK(world.last(task).error().empty());
 }
 
 TEST_CASE("an image's unknown stop signal is refused only if the service names none") {
@@ -67,7 +67,7 @@ TEST_CASE("the node's image runs, with a warning, when the registry fails or is 
   world.runtime.registry_away = true;
   world.start_agent();
   const AssignedTask task = world.with_state(TaskState::running, World::task(1));
-  CHECK_THAT(world.last(task).error, Catch::StartsWith("runs the node's own httpd: "));
+  CHECK_THAT(world.last(task).error(), Catch::StartsWith("runs the node's own httpd: "));
 }
 
 TEST_CASE(
@@ -134,7 +134,7 @@ TEST_CASE("an image with a volume at the root is rejected") {
   world.runtime.image_config = R"({"Volumes":{"/a/..":{}},"Labels":[],"Healthcheck":{"Test":1}})";
   world.start_agent();
   const AssignedTask task = world.with_state(TaskState::rejected, World::task(1));
-  CHECK_THAT(world.last(task).error, Catch::Contains("volume at '/'"));
+  CHECK_THAT(world.last(task).error(), Catch::Contains("volume at '/'"));
 }
 
 }  // namespace

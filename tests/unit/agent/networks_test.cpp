@@ -135,7 +135,7 @@ TEST_CASE_METHOD(NetworkedNode, "a node that can't encrypt rejects the task with
   tell({endpoints::kDirectory, true, {self, secret}});
   tell({net, true, {service, remote}});
   world.bring_up({task}, TaskState::rejected);
-  CHECK_THAT(world.last(task).error, Catch::EndsWith("network app: it has no WireGuard"));
+  CHECK_THAT(world.last(task).error(), Catch::EndsWith("network app: it has no WireGuard"));
   CHECK(overlay.networks.empty());
   CHECK(world.agent->description({}).public_key.empty());
 }
@@ -251,7 +251,8 @@ TEST_CASE_METHOD(NetworkedNode,
     }));
   } else {
     REQUIRE(world.is(task, TaskState::running));
-    CHECK(world.last(task).error == "listened on none of its published ports (container port 80)");
+    CHECK(world.last(task).error() ==
+          "listened on none of its published ports (container port 80)");
   }
 }
 

@@ -71,9 +71,9 @@ TEST_CASE("containers that exited or vanished while the agent was down are repor
   world.runtime.containers.erase(World::id(vanished));
   world.start_agent();
   CHECK(world.is(ended, TaskState::failed));
-  CHECK(world.last(ended).error == "task: non-zero exit (4)");
+  CHECK(world.last(ended).error() == "task: non-zero exit (4)");
   CHECK(world.is(vanished, TaskState::failed));
-  CHECK(world.last(vanished).error == "container disappeared");
+  CHECK(world.last(vanished).error() == "container disappeared");
 }
 
 TEST_CASE("a task reports its node's restart instead of a made-up exit code") {
@@ -87,9 +87,9 @@ TEST_CASE("a task reports its node's restart instead of a made-up exit code") {
   world.runtime.end(World::id(real), 255);
   world.start_agent();
   CHECK(world.is(lost, TaskState::failed));
-  CHECK(world.last(lost).error == "the node was restarted while the task ran");
+  CHECK(world.last(lost).error() == "the node was restarted while the task ran");
   CHECK(world.is(real, TaskState::failed));
-  CHECK(world.last(real).error == "task: non-zero exit (255)");
+  CHECK(world.last(real).error() == "task: non-zero exit (255)");
 }
 
 TEST_CASE("an orphaned container is removed at startup") {

@@ -70,7 +70,7 @@ TEST_CASE_METHOD(SidecarWorld, "a sidecar of a sidecar is rejected") {
   edit_spec(third).network_of = "web";
   assign({owner, sidecar, third});
   REQUIRE(is(third, TaskState::rejected));
-  CHECK(last(third).error.starts_with("web has no network of its own"));
+  CHECK(last(third).error().starts_with("web has no network of its own"));
 }
 
 }  // namespace

@@ -34,7 +34,7 @@ TEST_CASE("a missing image is pulled, and the task is rejected if no registry ha
   world.assign({good, bad, wrong});
   CHECK(world.is(good, TaskState::running));
   CHECK(world.is(bad, TaskState::rejected));
-  CHECK(world.last(bad).error == "No such image: busybox:none");
+  CHECK(world.last(bad).error() == "No such image: busybox:none");
   CHECK(world.is(wrong, TaskState::rejected));
   CHECK(world.until([&] { return !world.has_namespace(bad); }));
 }
@@ -49,7 +49,7 @@ TEST_CASE("an unavailable registry is reported and retried") {
   CHECK(world.last(task).state == TaskState::preparing);
   world.runtime.registry_away = false;
   CHECK(world.is(task, TaskState::running));
-  CHECK(world.last(task).error.empty());
+  CHECK(world.last(task).error().empty());
 }
 
 TEST_CASE("the exit code decides whether a task is complete or failed") {
@@ -61,7 +61,7 @@ TEST_CASE("the exit code decides whether a task is complete or failed") {
   world.runtime.end(World::id(bad), 3);
   CHECK(world.is(good, TaskState::complete));
   CHECK(world.is(bad, TaskState::failed));
-  CHECK(world.last(bad).error == "task: non-zero exit (3)");
+  CHECK(world.last(bad).error() == "task: non-zero exit (3)");
   CHECK(world.last(bad).container->exit_code == 3);
   // The container is kept for its logs. Its network is released.
   CHECK(world.until([&] { return !world.has_namespace(bad) && world.network.endpoints.empty(); }));
@@ -72,7 +72,7 @@ TEST_CASE("a command that can't be started fails the task with the reason") {
   StartedWorld world;
   world.runtime.start_error = "exec: \"nope\": not found";
   const AssignedTask task = world.with_state(TaskState::failed, World::task(1));
-  CHECK(world.last(task).error == "starting container failed: exec: \"nope\": not found");
+  CHECK(world.last(task).error() == "starting container failed: exec: \"nope\": not found");
 }
 
 TEST_CASE("a task blocked at READY starts when its desired state advances, which never goes back") {
@@ -139,13 +139,13 @@ TEST_CASE("an unavailable runtime delays new tasks and leaves running ones alone
   world.runtime.end(World::id(old), 5);  // meanwhile, unseen
   world.runtime.fills = true;  // the outage is no longer reported, although the create takes long
   world.runtime.set_away(false);
-  CHECK(world.until([&] { return world.last(fresh).error.empty(); }));
+  CHECK(world.until([&] { return world.last(fresh).error().empty(); }));
   CHECK(world.last(fresh).state == TaskState::preparing);
   world.runtime.fills = false;
   world.runtime.changed.notify();
   CHECK(world.is(fresh, TaskState::running));
   CHECK(world.is(old, TaskState::failed));
-  CHECK(world.last(old).error == "task: non-zero exit (5)");
+  CHECK(world.last(old).error() == "task: non-zero exit (5)");
 }
 
 TEST_CASE("a busy driver is retried at each step of a task's lifecycle") {
@@ -155,11 +155,11 @@ TEST_CASE("a busy driver is retried at each step of a task's lifecycle") {
   world.network.busy_joins = 3;  // the concurrent container create is reported first
   world.bring_up({task});
   std::set<std::string> told;
-  for (const TaskReport& report : world.reports) told.insert(report.status.error);
+  for (const TaskReport& report : world.reports) told.insert(report.status.error());
   CHECK(told.contains("create has to wait"));
   CHECK(told.contains("join has to wait"));
   CHECK(told.contains("start has to wait"));
-  CHECK(world.last(task).error.empty());
+  CHECK(world.last(task).error().empty());
   REQUIRE(world.unassign_all());
   CHECK(world.runtime.containers.empty());
   for (const auto& [operation, left] : world.runtime.busy) CHECK(left == 0);
@@ -171,7 +171,7 @@ TEST_CASE("a container that vanished fails its task") {
   world.runtime.containers.clear();
   world.runtime.changed.notify();
   CHECK(world.is(task, TaskState::failed));
-  CHECK(world.last(task).error == "container disappeared");
+  CHECK(world.last(task).error() == "container disappeared");
 }
 
 }  // namespace

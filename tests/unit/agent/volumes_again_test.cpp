@@ -49,7 +49,7 @@ TEST_CASE("a volume whose restore failed is not treated as lost") {
   world.nfs.hangs_before.clear();
   world.nfs.go_on();
   REQUIRE(world.until([&] {
-    return world.last(task).error.ends_with("is not ready: the server does not answer");
+    return world.last(task).error().ends_with("is not ready: the server does not answer");
   }));
   CHECK(world.last(task).state == TaskState::preparing);
   world.nfs.refusals.clear();

@@ -150,7 +150,7 @@ TEST_CASE("a mount is reported once, even if it took two attempts") {
   world.local.refusals["publish"] = Error{ErrorKind::unavailable, "not now"};
   const AssignedTask task = data_task();
   world.assign({task});
-  REQUIRE(world.until([&] { return !world.last(task).error.empty(); }));
+  REQUIRE(world.until([&] { return !world.last(task).error().empty(); }));
   CHECK(action_count(world, "mount") == 0);
   world.local.refusals.clear();
   world.runtime.busy["create"] = 1;  // and published once more after that
@@ -360,7 +360,7 @@ TEST_CASE("a volume user that could not be persisted is not added") {
   REQUIRE(create(world, {"data"}));
   forbid_writing(world);
   const AssignedTask task = world.with_state(TaskState::rejected, data_task());
-  CHECK(world.last(task).error.find("the disk is full") != std::string::npos);
+  CHECK(world.last(task).error().find("the disk is full") != std::string::npos);
   CHECK(holds_nothing(world, "data"));
   let_write(world);
   REQUIRE(world.unassign_all());

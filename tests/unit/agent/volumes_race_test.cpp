@@ -115,7 +115,7 @@ TEST_CASE("a task unassigned during a volume driver crash leaves no volume user"
   const AssignedTask task =
       with_mounts(World::task(1), {volume_at("data", "/data"), volume_at("", "/own")});
   world.assign({task});
-  REQUIRE(world.until([&] { return world.last(task).error.ends_with("its process died"); }));
+  REQUIRE(world.until([&] { return world.last(task).error().ends_with("its process died"); }));
   world.local.refusals["unpublish"] = Error{ErrorKind::plugin_lost, "it died again"};
   world.assign({});
   REQUIRE(world.until([&] { return unpublish_count(world) > 0; }));

@@ -221,20 +221,20 @@ TEST_CASE("a permanent driver error rejects the task with the driver's name and 
   mount.volume->driver->options["typo"] = "1";
   const AssignedTask task =
       world.with_state(TaskState::rejected, with_mounts(World::task(1), {mount}));
-  CHECK(world.last(task).error == "create data: driver vendor-nfs: unknown option \"typo\"");
+  CHECK(world.last(task).error() == "create data: driver vendor-nfs: unknown option \"typo\"");
 
   const AssignedTask other = with_mounts(World::task(2), {volume_at("more", "/data")});
   world.local.refusals["publish"] = Error{ErrorKind::exhausted, "no loop device is free"};
   world.assign({task, other});
   REQUIRE(world.is(other, TaskState::rejected));
-  CHECK(world.last(other).error == "volume more: driver local: no loop device is free");
+  CHECK(world.last(other).error() == "volume more: driver local: no loop device is free");
   world.local.refusals.clear();
 
   world.local.path_prefix = "here";
   const AssignedTask third = world.with_state(
       TaskState::rejected, with_mounts(World::task(3), {volume_at("some", "/data")}));
   CHECK(
-      world.last(third).error ==
+      world.last(third).error() ==
       "volume some: driver local returned a path that is not absolute: 'here/volumes/local/some'");
 }
 
@@ -268,7 +268,7 @@ TEST_CASE("a volume whose data is lost is not silently recreated") {
   REQUIRE(create(world, {"data"}));
   world.local.volumes.clear();
   const AssignedTask task = world.with_state(TaskState::rejected, data_task());
-  CHECK(world.last(task).error ==
+  CHECK(world.last(task).error() ==
         "volume data: driver local has lost its data; remove the volume to begin again: no volume "
         "data");
   CHECK(world.local.volumes.empty());
@@ -286,7 +286,7 @@ TEST_CASE("binds need their source, and mounts are ordered by target") {
   memory.tmpfs = model::TmpfsOptions{1 << 20, 0700};
   const AssignedTask task = world.with_state(
       TaskState::rejected, with_mounts(World::task(1), {memory, bind, volume_at("data", "/a")}));
-  CHECK(world.last(task).error ==
+  CHECK(world.last(task).error() ==
         "invalid mount config for type \"bind\": bind source path does not exist: " + bind.source +
             "; create it on the node, or use a volume");
   CHECK(world.local.volumes.empty());
@@ -326,7 +326,7 @@ TEST_CASE("a template that fails only for this task rejects it, and nothing is m
       model::TaskState::rejected,
       with_mounts(World::task(2), {volume_at("good", "/a"),
                                    volume_at(R"(data{{if eq .Task.Slot "2"}}/{{end}})", "/b")}));
-  CHECK_THAT(world.last(task).error, Catch::Contains("\"data/\" includes invalid characters"));
+  CHECK_THAT(world.last(task).error(), Catch::Contains("\"data/\" includes invalid characters"));
   CHECK(volumes(world).list().empty());
   CHECK(world.runtime.containers.empty());
 }

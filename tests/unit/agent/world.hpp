@@ -197,7 +197,7 @@ class World {
     return until([&] { return last(task).state == state; });
   }
   bool shows(const AssignedTask& task, const std::string& error) {
-    return until([&] { return last(task).error == error; });
+    return until([&] { return last(task).error() == error; });
   }
   // Waits until the API shows the task's container in this state.
   bool has_container(const AssignedTask& task, ContainerState state);

@@ -273,8 +273,9 @@ TEST_CASE("services, nodes, tasks, swarm and networks survive a round trip") {
                       meta.created_at,
                       {},
                       "m",
-                      "non-zero exit (1)",
+                      {},
                       model::ContainerStatus{std::string(64, 'c'), 12, 1}};
+  task.error = "non-zero exit (1)";
   task.spec = service.spec->task;
   CHECK(parse_value<TaskView>(task_to_json(task)).value() == task);
 

@@ -178,6 +178,7 @@ TEST_CASE("a folded list has one slot for all that are alike, and hides no odd o
     slots[task["NodeDown"] == true ? "down" : task["Status"].value("State", "")] +=
         task.value("Slots", 0);
   CHECK(nlohmann::json(slots).dump() == R"({"down":1,"failed":1,"pending":100,"running":400})");
+  CHECK(tasks[0]["Conditions"] == nlohmann::json::object());
 }
 
 TEST_CASE("a manager that doesn't lead shows the lease too, and it grows with the cluster") {

@@ -6,7 +6,6 @@
 #include <nlohmann/json.hpp>
 
 #include "core/base/text.hpp"
-#include "core/rules/https_label.hpp"
 
 namespace skep::cli {
 namespace {
@@ -32,7 +31,9 @@ struct WatchedStack {
         task["ID"] = name + ".1";
         task["ServiceID"] = name;
         task["Slots"] = slots;
-        task["FitsNoNode"] = state == "pending";
+        if (state == "pending") task["Conditions"]["fits_no_node"] = "";
+        if (name == "app" && !warning.empty())
+          task["Conditions"]["required_ports_closed"] = warning;
         task["Version"]["Index"] = version;
         task["DesiredState"] = model::is_among(state, "failed complete") ? "shutdown" : "running";
         task["Status"]["State"] = state;
@@ -48,7 +49,7 @@ struct WatchedStack {
                                               : step.failure;
   }
 
-  std::string warning;  // of app's running tasks
+  std::string warning;  // about the closed ports of app's running tasks
   bool nodes_answer = true;
   int replicas = 1, slots = 1, version = 8;
   Rollout rollout{Rollout::Kind::deploy,
@@ -91,7 +92,7 @@ TEST_CASE_METHOD(WatchedStack, "an unchanged service fails a deploy only if it w
 
 // A deploy that edits the label skep.https of `app`, whose running task then has a closed port.
 struct ClosedSite : WatchedStack {
-  ClosedSite() { warning = std::string(model::kSitePortsClosed) + " 81"; }
+  ClosedSite() { warning = "has closed port 81"; }
   void begin(Rollout::Kind kind = Rollout::Kind::deploy) {
     rollout = {kind, changes, before, at(600)};
   }

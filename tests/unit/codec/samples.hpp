@@ -238,7 +238,7 @@ inline model::Task task() {
               {5},
               {6},
               "started",
-              "exit 1",
+              {{{model::ConditionKind::failed, "exit 1"}}},
               model::ContainerStatus{std::string(64, 'a'), 4711, 137}};
   t.start_at = {12};
   t.start_after = {{13, 14}};
@@ -253,14 +253,13 @@ inline model::Task task() {
   t.volumes = {{{{1, 2}}, "data", 1}};
   t.generic_resources = {{"gpu", 1, "a"}};
   t.status.binds_files_only = true;
-  t.status.fits_no_node = true;
   t.status.interrupted = true;
   t.returns_to = t.node;
-  t.status.causes = {true, true, true, true};
+  t.status.conditions.set(
+      {model::ConditionKind::unhealthy, "sick", {true, true, true, true}, {80, 81}});
   t.status.nonlocal_volumes = {"share"};
   t.status.anonymous_volumes = {"web.1.anon-data-1a2b3c4d"};
   t.status.health_checked = true;
-  t.status.unhealthy = true;
   t.status.host_ports = {kPort};
   t.status.local_address = {0xac110002};
   t.status.reserves_addresses = true;

@@ -141,10 +141,11 @@ TEST_CASE_METHOD(HostileWorker, "a worker can't forge lines in the lists that us
     auto request = in_session<rpc::StatusRequest>();
     rpc::TaskStatusUpdate* update = request.add_updates();
     update->set_task(codec::encode_id(task()->id));
-    codec::encode(model::TaskStatus{.state = model::TaskState::running, .error = forged},
+    codec::encode(model::TaskStatus{.state = model::TaskState::running,
+                                    .conditions = {{{model::ConditionKind::degraded, forged}}}},
                   update->mutable_status());
     REQUIRE(call(worker, Method::status, request));
-    CHECK(task()->status.error == escaped);
+    CHECK(task()->status.error() == escaped);
   }
 }
 

@@ -156,7 +156,7 @@ TEST_CASE("subnets are used in their order, and auxiliary addresses never") {
   std::map<uint64_t, std::string> by_slot;
   for (const auto& task : world.tasks(web)) {
     by_slot[task->slot.number] =
-        task->addresses.empty() ? task->status.error : task->addresses[0].address.str();
+        task->addresses.empty() ? task->status.error() : task->addresses[0].address.str();
   }
   CHECK(by_slot == std::map<uint64_t, std::string>{{1, "10.9.1.4/29"},
                                                    {2, "10.9.1.6/29"},
@@ -179,7 +179,7 @@ TEST_CASE("a task waits on a full network until a node has released an address")
   world.report_reserving(*holder, TaskState::rejected);
   world.settle();
   CHECK_FALSE(world.tasks(web)[0]->node);
-  CHECK(world.tasks(web)[0]->status.error == "no address left in network a (1 of 1)");
+  CHECK(world.tasks(web)[0]->status.error() == "no address left in network a (1 of 1)");
 
   SECTION("in the same state") {
     world.report(*holder, TaskState::rejected);

@@ -58,7 +58,7 @@ TEST_CASE_METHOD(KeyedCluster, "a task of an encrypted network waits for a node 
   REQUIRE(
       world.add_network({.name = "secret", .options = {{"encrypted", value}}, .attachable = true}));
   const model::ServiceId db = world.create(world.attached("db", 1, {"secret"}));
-  CHECK(world.tasks(db)[0]->status.error ==
+  CHECK(world.tasks(db)[0]->status.error() ==
         "no suitable node (an encrypted network needs WireGuard on 2 nodes)");
   report(1, "a");
   CHECK(world.tasks(db)[0]->node == world.node(1));

@@ -146,8 +146,9 @@ TEST_CASE("a new setting waits for the managers' upgrade, and each task for its 
       "the label next-level needs all managers to run skep 1.1"));
   runs(world, 0, kNew);
   const model::ServiceId monitor = world.add_service(spec).value();
-  CHECK(world.tasks(monitor).at(1)->status.fits_no_node);
-  CHECK(world.tasks(monitor).at(1)->status.error == "no suitable node (skep is too old on 1 node)");
+  CHECK(world.tasks(monitor).at(1)->status.conditions.has(model::ConditionKind::fits_no_node));
+  CHECK(world.tasks(monitor).at(1)->status.error() ==
+        "no suitable node (skep is too old on 1 node)");
   runs(world, 1, kNew);
   CHECK(world.spread(monitor).size() == 2);
 }

@@ -31,7 +31,7 @@ Shares shares_of(const World& world, model::ServiceId service) {
   for (const auto& task : world.tasks(service)) {
     if (task->ended()) continue;
     const Shares variables = model::resource_variables(task->generic_resources);
-    std::string text = variables.empty() ? task->status.error : variables.front();
+    std::string text = variables.empty() ? task->status.error() : variables.front();
     if (text.starts_with("DOCKER_RESOURCE_GPU=")) text.erase(0, text.find('=') + 1);
     shares.push_back(task->desired == model::TaskState::ready ? text + " held" : text);
   }

@@ -3,7 +3,6 @@
 #include <catch2/catch.hpp>
 
 #include "core/https/names.hpp"
-#include "core/rules/https_label.hpp"
 #include "tests/unit/planner/world.hpp"
 
 namespace skep::test {
@@ -132,7 +131,7 @@ TEST_CASE_METHOD(ProxyWorld, "a running task learns a new port, and only its nam
   const model::Task task = *tasks(first_site).at(0);
   CHECK(store().spec_of(task)->settings.https.size() == 2);
   model::TaskStatus status = task.status;
-  status.error = std::string(model::kSitePortsClosed) + " 8080";
+  status.conditions.set({.kind = model::ConditionKind::required_ports_closed, .ports = {8080}});
   report_status(task, status);
   CHECK_THAT(https::name_states(store(), now()).at(0).problem, !Catch::Contains("listen"));
   CHECK_THAT(https::name_states(store(), now()).at(1).problem, Catch::Contains("on port 8080"));

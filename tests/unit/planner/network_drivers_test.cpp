@@ -39,7 +39,7 @@ struct LanWorld : World {
   // The address of the service's newest task, or why that task waits.
   std::string address_or_error(model::ServiceId service) const {
     const model::Task task = newest_task(service);
-    return task.node ? task.addresses.at(0).address.str() : task.status.error;
+    return task.node ? task.addresses.at(0).address.str() : task.status.error();
   }
 
   model::Task newest_task(model::ServiceId service) const {

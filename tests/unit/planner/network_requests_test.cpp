@@ -264,7 +264,7 @@ TEST_CASE("services share a host-mode port, but not with an ingress port or the 
   World world(1);
   const model::ServiceId first = world.create(publishing("first", {host_port(30000)}));
   const model::ServiceId second = world.create(publishing("second", {host_port(30000)}));
-  CHECK(world.tasks(second)[0]->status.error ==
+  CHECK(world.tasks(second)[0]->status.error() ==
         "no suitable node (host-mode port already in use on 1 node)");
   CHECK(outcome(world.add_service(publishing("b", {port(30000)})))
             .ends_with("host-published port; publish another port"));
@@ -362,9 +362,9 @@ TEST_CASE("tasks wait for a node with an overlay driver or a balancer, and repor
   REQUIRE(world.add_network("a"));
   const model::ServiceId db = world.create(world.attached("db", 1, {"a"}));
   const model::ServiceId web = world.create(publishing("web", {port(80)}));
-  CHECK(world.tasks(db)[0]->status.error ==
+  CHECK(world.tasks(db)[0]->status.error() ==
         "no suitable node (no overlay network driver on 1 node)");
-  CHECK(world.tasks(web)[0]->status.error ==
+  CHECK(world.tasks(web)[0]->status.error() ==
         "no suitable node (no load balancer for published ports on 1 node)");
   REQUIRE(world.update(web, publishing("web", {})));
   CHECK(world.tasks(web)[0]->node);

@@ -87,7 +87,7 @@ TEST_CASE_METHOD(LyingWorld, "a task that waits for a replaced node says how to 
   lose(1);
   pass(std::chrono::minutes(10));
   const auto names_command = [&](const auto& task) {
-    return task->status.error.find("skep node rm " + node(1).str()) != std::string::npos;
+    return task->status.error().find("skep node rm " + node(1).str()) != std::string::npos;
   };
   CHECK(std::ranges::none_of(tasks(db), names_command));
   join_as("node2");

@@ -261,7 +261,7 @@ TEST_CASE("a node that can't start tasks keeps its own and gets no new ones unti
   CHECK(world.spread(web) == Spread{{0, 1}, {1, 4}});
   REQUIRE(world.set_availability(1, NodeAvailability::pause));
   REQUIRE(world.scale(web, 6));
-  CHECK(wanted_in_slot(world, web, 6)->status.error ==
+  CHECK(wanted_in_slot(world, web, 6)->status.error() ==
         "no suitable node (2 nodes not available for new tasks)");
   REQUIRE(say(""));
   CHECK(world.spread(web) == Spread{{0, 2}, {1, 4}});
@@ -330,7 +330,9 @@ TEST_CASE("a node may report only agent states, with messages of bounded length"
   World world(1);
   const model::ServiceId web = world.create("web", 1);
   const auto report = [&](TaskState state, const std::string& error) {
-    world.report_status(*wanted_in_slot(world, web, 1), {.state = state, .error = error});
+    world.report_status(
+        *wanted_in_slot(world, web, 1),
+        {.state = state, .conditions = {{{model::ConditionKind::retrying, error}}}});
   };
   report(TaskState::orphaned, "");
   report(TaskState::remove, "");
@@ -339,21 +341,60 @@ TEST_CASE("a node may report only agent states, with messages of bounded length"
   std::string error = "x";
   while (error.size() <= requests::kReportTextMax) error += "\xc3\xa9";
   report(TaskState::preparing, error);
-  CHECK(wanted_in_slot(world, web, 1)->status.error.size() == requests::kReportTextMax - 1);
+  CHECK(wanted_in_slot(world, web, 1)->status.error().size() == requests::kReportTextMax - 1);
+}
+
+TEST_CASE("a node can't report the leader's conditions, or evade the bounds by reporting many") {
+  using model::ConditionKind;
+  World world(1);
+  const model::ServiceId web = world.create("web", 1);
+  model::TaskStatus status{.state = TaskState::running};
+  for (uint32_t number = 0; number < 1000; ++number) {
+    status.conditions.all.push_back(
+        {ConditionKind{number % 100}, std::string(1000, 'x'), {}, std::vector<uint16_t>(1000, 80)});
+  }
+  world.report_status(*wanted_in_slot(world, web, 1), status);
+  const model::Conditions stored = wanted_in_slot(world, web, 1)->status.conditions;
+  CHECK(stored.has(ConditionKind::not_listening));
+  CHECK_FALSE(stored.has(ConditionKind::fits_no_node));
+  CHECK_FALSE(stored.has(ConditionKind{99}));
+  CHECK(stored.all.size() < 20);
+  size_t text_bytes = 0, ports = 0;
+  for (const model::TaskCondition& one : stored.all) {
+    text_bytes += one.text.size();
+    ports += one.ports.size();
+  }
+  CHECK(text_bytes == requests::kReportTextMax);
+  CHECK(ports == 512);
+}
+
+TEST_CASE("a task's error shows its most important conditions, in whatever order they were set") {
+  using model::ConditionKind;
+  model::Conditions conditions;
+  conditions.set({ConditionKind::awaits_listener, "waiting"});
+  CHECK(conditions.error() == "");
+  conditions.set({ConditionKind::degraded, "no swap limit"});
+  conditions.set({ConditionKind::required_ports_closed, "closed"});
+  conditions.set({ConditionKind::logs_undelivered, "no log server"});
+  CHECK(conditions.error() == "closed");
+  CHECK_FALSE(conditions.set({ConditionKind::required_ports_closed, "closed"}));
+  CHECK(conditions.clear(ConditionKind::required_ports_closed));
+  CHECK(conditions.error() == "no log server; no swap limit");
 }
 
 TEST_CASE("a node's reports are bounded together, so that one decision can still remove it") {
   World world(1);
   const model::ServiceId web = world.create("web", 1000);
   model::TaskStatus status{.state = TaskState::preparing};
-  status.message = status.error = std::string(requests::kReportTextMax, 'x');
+  status.message = std::string(requests::kReportTextMax, 'x');
+  status.conditions.set({model::ConditionKind::retrying, status.message});
   std::vector<requests::StatusReport> reports;
   for (const auto& task : world.tasks(web)) reports.push_back({task->id, status});
   world.ask(requests::report_status, world.node(0), reports, world.now());
   size_t bytes = 0;
   for (const auto& task : world.tasks(web)) {
     REQUIRE(task->status.state == TaskState::preparing);
-    bytes += task->status.message.size() + task->status.error.size();
+    bytes += task->status.message.size() + task->status.error().size();
   }
   CHECK(bytes < 5'000'000);
 }
@@ -461,7 +502,8 @@ TEST_CASE("a constraint that no node meets leaves the task pending with the reas
   const model::ServiceId web = world.create(spec);
   const auto task = wanted_in_slot(world, web, 1);
   CHECK(task->status.state == TaskState::pending);
-  CHECK(task->status.error == "no suitable node (scheduling constraints not satisfied on 3 nodes)");
+  CHECK(task->status.error() ==
+        "no suitable node (scheduling constraints not satisfied on 3 nodes)");
 }
 
 TEST_CASE("a task waits for a node that has its volume drivers") {
@@ -472,7 +514,7 @@ TEST_CASE("a task waits for a node that has its volume drivers") {
   spec.task.container.mounts = {mount};
   const model::ServiceId db = world.create(spec);
   CHECK(wanted_in_slot(world, db, 1)->status.state == TaskState::pending);
-  CHECK(wanted_in_slot(world, db, 1)->status.error ==
+  CHECK(wanted_in_slot(world, db, 1)->status.error() ==
         "no suitable node (missing plugin on 3 nodes)");
   for (const auto& [type, name, placed] :
        {std::tuple{"Network", "nfs", false}, std::tuple{"Volume", "nfs:latest", true}}) {
@@ -500,8 +542,8 @@ TEST_CASE("new tasks are placed while others wait, and waiting ones when a node 
   CHECK(wanted_in_slot(world, waits, 1)->status.state == TaskState::pending);
   // Scaling up a pending service mixes tried slots with an untried one.
   REQUIRE(world.scale(waits, 3));
-  CHECK(wanted_in_slot(world, waits, 3)->status.error ==
-        wanted_in_slot(world, waits, 1)->status.error);
+  CHECK(wanted_in_slot(world, waits, 3)->status.error() ==
+        wanted_in_slot(world, waits, 1)->status.error());
   REQUIRE(world.set_labels(1, {{"disk", "ssd"}}));
   CHECK(world.spread(waits) == Spread{{1, 3}});
 }
@@ -532,12 +574,13 @@ TEST_CASE("reservations are honoured, and a task that doesn't fit reports why") 
   const model::ServiceId big = world.create(spec);
   CHECK(world.spread(big) == Spread{{0, 2}, {1, 2}});
   const std::string refusal = "no suitable node (insufficient resources on 2 nodes)";
-  CHECK(wanted_in_slot(world, big, 5)->status.error == refusal);
-  CHECK(wanted_in_slot(world, big, 5)->status.causes == model::ErrorCauses{.resources = true});
+  CHECK(wanted_in_slot(world, big, 5)->status.error() == refusal);
+  CHECK(wanted_in_slot(world, big, 5)->status.conditions.worst()->causes ==
+        model::ErrorCauses{.resources = true});
   // Regression: a huge reservation overflowed to a negative number.
   spec = World::spec("endless", 1);
   spec.task.reservations = model::Resources{0, std::numeric_limits<int64_t>::max(), 0};
-  CHECK(wanted_in_slot(world, world.create(spec), 1)->status.error == refusal);
+  CHECK(wanted_in_slot(world, world.create(spec), 1)->status.error() == refusal);
 }
 
 TEST_CASE("a pending task is placed once resources are freed") {
@@ -559,7 +602,7 @@ TEST_CASE("no more replicas per node than the limit") {
   spec.task.placement = model::Placement{{}, {}, 2};
   const model::ServiceId web = world.create(spec);
   CHECK(world.spread(web) == Spread{{0, 2}, {1, 2}});
-  CHECK(wanted_in_slot(world, web, 5)->status.error ==
+  CHECK(wanted_in_slot(world, web, 5)->status.error() ==
         "no suitable node (max replicas per node limit exceed)");
 }
 
@@ -664,14 +707,13 @@ TEST_CASE("a service's problem names the setting behind its task's error") {
   model::Task task = *world.tasks(id).at(0);
   task.status.state = TaskState::failed;
   task.gave_up = true;
-  task.status.error = "failed";
   const auto why = [&] {
     store::Draft draft(world.store());
     draft.put(task);
     return skep::status::problems_of(draft, *draft.service(id), {}, world.now()).at(0).why;
   };
-  task.status.causes.out_of_memory = true;
+  task.status.conditions.set({model::ConditionKind::failed, "failed", {.out_of_memory = true}});
   CHECK(why() == "failed; the limit is 1536 MiB");
-  task.status.unhealthy = true;
+  task.status.conditions.set({model::ConditionKind::unhealthy});
   CHECK(why() == "failed; the check is: ping db");
 }

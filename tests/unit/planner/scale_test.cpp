@@ -220,7 +220,8 @@ TEST_CASE("a cluster volume takes a limited number of tasks, and those can still
   model::ServiceSpec spec = World::spec("web", 2001);
   spec.task.container.mounts = {{model::MountType::cluster, "data", "/data"}};
   const model::ServiceId web = world.create(spec);
-  CHECK(world.tasks(web).back()->status.error == "volume data has reached its limit of 2000 tasks");
+  CHECK(world.tasks(web).back()->status.error() ==
+        "volume data has reached its limit of 2000 tasks");
   ++spec.task.force_update;
   world.report(*world.tasks(web).front(), TaskState::running);
   spec.update = {.parallelism = 0};

@@ -48,7 +48,7 @@ TEST_CASE("a task for a node that is cut off says why it waits, and starts when 
   model::ServiceSpec pinned = TunnelWorld::attached("pinned", 1, {"app"});
   pinned.task.placement.emplace().constraints = {"node.id==" + world.node(2).str()};
   const model::ServiceId service = world.add_service(pinned).value();
-  CHECK_THAT(world.tasks(service).at(0)->status.error,
+  CHECK_THAT(world.tasks(service).at(0)->status.error(),
              Catch::Contains("no working tunnel to other nodes on 1 node"));
   world.say(2, TunnelState::probed);
   CHECK(world.tasks(service).at(0)->node == world.node(2));

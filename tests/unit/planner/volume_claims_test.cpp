@@ -140,7 +140,7 @@ TEST_CASE_METHOD(ClaimsWorld, "a task waits for a disk that a standalone contain
   model::ServiceSpec wanted = spec("db", 1);
   wanted.task.container.mounts = {mount};
   const model::ServiceId db = create(wanted);
-  CHECK_THAT(tasks(db).at(0)->status.error,
+  CHECK_THAT(tasks(db).at(0)->status.error(),
              Catch::Contains("a standalone container on node1 uses volume data"));
   edit(node(0), [](model::Node& row) { row.description.standalone_volumes.clear(); });
   CHECK(tasks(db).at(0)->node == node(1));

@@ -42,7 +42,7 @@ struct RoutedService {
                              .local_address = {0xac1e0000 + uint32_t(id == old ? 2 : 3)},
                              .reserves_addresses = holds};
     status.health_checked = health_checked;
-    status.unhealthy = unhealthy;
+    if (unhealthy) status.conditions.set({model::ConditionKind::unhealthy});
     world.report_status(model::Task(*world.store().task(id)), status);
     follow();
   }
