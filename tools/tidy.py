@@ -335,6 +335,61 @@ def check_words(path):
             report(path, line_at(source, found.start()), f"{found[0].strip()}: {why}")
 
 
+# The adapters of sources that give only text. Each turns that text into types.
+FOREIGN_TEXT = {
+    "cli/backup/restic.cpp": "restic",
+    "cli/client/http.cpp": "dockerd",
+    "cli/client/registry_login.cpp": "Docker's credential helpers",
+    "cli/client/ssh.cpp": "ssh",
+    "compose/relative_binds.cpp": "the contents of a project's files",
+    "daemon/manager/https/acme.cpp": "uacme",
+    "lib/host/instance.cpp": "the dynamic linker",
+    "plugins/lb-ipvs/rules.cpp": "nft",
+    "plugins/net-bridge/firewall.cpp": "nft",
+    "plugins/net-bridge/host_firewalls.cpp": "nft",
+    "plugins/runtime-containerd/registry_client.cpp": "libcurl",
+    "plugins/runtime-containerd/text.cpp": "containerd, runc and crun",
+    "plugins/volume-rbd/ceph.cpp": "Ceph's programs",
+}
+# Lines that search a message but decide nothing, with the reason.
+SEARCHES_ALLOWED = {
+    "if (text.starts_with(part)) text.remove_prefix(part.size());": "shortens the path of a field for display",
+}
+# The conformance kit is a test: it checks that a driver's messages name what is wrong.
+MESSAGE_READERS = r"(core|compose|daemon|cli|features|plugins|sdk|web|lib/(?!conformance/))"
+MESSAGE = (r"""\b(?:\w+_)?(?:message|error|reason|why|problem|failure|warning|what)\b(?:\(\))?"""
+           r"""|\bcondition_text\([^;()]*\)|/(?:Err|Error|Message|Problem|Why)"\)""")
+SEARCH = r"(?:\.|->)(?:starts_with|ends_with|r?find|contains|compare)\("
+CONSTANT = r"""(?:"[^"\n]+"|\b(?:\w+::)*k[A-Z]\w*)"""
+WORDS = r'"[^"\n]*[A-Za-z]{2} [A-Za-z][^"\n]*"'
+WEB_MESSAGE = r"\b(?:Err|[Ee]rror|[Mm]essage|Problem|Why|What)\b"
+
+
+def ways_to_read_a_message(path, text):
+    """Patterns for the usual ways. They can't find all, so a reviewer must still ask."""
+    if path.endswith(WEB):
+        return [rf"""{WEB_MESSAGE}\??(?:\.(?:includes|startsWith|endsWith|match)\(| [!=]== "[^"])""",
+                rf"\.test\([\w.?]*{WEB_MESSAGE}"]
+    names = [MESSAGE, *[r"(?:\.|->)text\b"] * bool(re.search("ConditionKind|TaskCondition", text))]
+    names += [rf"\b{copy}\b" for copy in re.findall(rf"(?:string|string_view|auto)&? (\w+) = \S*(?:{'|'.join(names)});", text)]
+    message = f"(?:{'|'.join(names)})"
+    return [rf"""{message}\)?{SEARCH}(?!'|"\W+")""",  # a search for punctuation only shortens a message for display
+            rf"{message}\s*[!=]=\s*{CONSTANT}", rf"{CONSTANT}\s*[!=]=\s*[\w.>()-]*?{message}(?![.(])",
+            rf"\b(?:contains|is_among|PartialMatch|FullMatch)\((?:[^;()]|\([^;()]*\))*?{message}[,)]",
+            rf"(?:{SEARCH}|\bcontains\(\w+, |[!=]=\s*){WORDS}"]
+
+
+def check_messages(path):
+    """Messages may be reworded in any version, so no decision may depend on their words."""
+    if path in FOREIGN_TEXT or not re.match(MESSAGE_READERS, path):
+        return
+    text = re.sub(r"(?m)^ *//.*|  // .*", "", read(path))
+    for found in re.finditer("|".join(ways_to_read_a_message(path, text)), text):
+        line = line_at(text, found.start())
+        if text.split("\n")[line - 1].strip() not in SEARCHES_ALLOWED:
+            report(path, line, f"{found[0]}: reads a message; give it a type, such as an ErrorReason or a task's condition")
+
+
 def check_web(path):
     text = read(path)
     for pattern, allowed, why in FORBIDDEN_WEB:
@@ -564,6 +619,8 @@ def check_file(path):
         check_functions(path)
     if path.startswith("tests/") and path.endswith(CPP + (".py",)) and path not in DEFINE_SKIP:
         check_skips(path)
+    if path.endswith(CPP + WEB):
+        check_messages(path)
     if path.endswith(WEB):
         check_web(path)
     if path.endswith("package-lock.json") and '"resolved"' in read(path):

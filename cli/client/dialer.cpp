@@ -145,15 +145,17 @@ bool Dialer::is_direct() const {
          kind_ != DaemonKind::unsure;
 }
 
-Result<Dialer::Link> Dialer::take() {
+Result<Dialer::Link> Dialer::take(Wording wording) {
   std::unique_lock lock(mutex_, std::defer_lock);
   if (!is_direct()) lock.lock();
   Result<Connection> made = lock ? reuse_or_dial() : connect_socket(address(), kDirectTimeout);
   if (made) return Link{std::move(*made), &address()};
   if (may_switch_) return fail(made.error());
-  Error error = made.error().within(fmt::format("Cannot connect to the {} daemon at {}",
-                                                kind_ == DaemonKind::docker ? "Docker" : "skep",
-                                                address().url));
+  Error error = made.error();
+  if (wording == Wording::whole)
+    error =
+        error.within(fmt::format("Cannot connect to the {} daemon at {}",
+                                 kind_ == DaemonKind::docker ? "Docker" : "skep", address().url));
   if (error.kind == ErrorKind::deadline) error.kind = ErrorKind::unavailable;  // nothing was sent
   if (kind_ == DaemonKind::unsure)
     error.message += " (that is Docker's current context; choose another with --context or -H)";
@@ -276,11 +278,7 @@ Result<Connection> Dialer::dial_ssh(const DaemonAddress& address, seconds timeou
   if (status == kCommandNotFound)
     return fail(ErrorKind::precondition, program + " isn't installed there, or isn't in the PATH");
   if (status == 0 || printed.empty()) return made;
-  // Drop the prefix "Cannot connect ...: " from the remote CLI's message, because our own error
-  // message begins with similar words.
-  const std::string line = last_printed_line(printed);
-  const size_t reason = line.starts_with("Cannot connect") ? line.find(": ") : line.npos;
-  return fail(ErrorKind::unavailable, reason == line.npos ? line : line.substr(reason + 2));
+  return fail(ErrorKind::unavailable, last_printed_line(printed));
 }
 
 }  // namespace skep::cli

@@ -42,6 +42,9 @@ enum class DaemonKind : uint8_t {
 // only one remote connection at a time.
 class Dialer {
  public:
+  // Whether an error of take() begins by naming the daemon that can't be reached.
+  enum class Wording : uint8_t { whole, cause_only };
+
   struct Link {
     Connection connection;
     const DaemonAddress* address;  // lives as long as the Dialer
@@ -57,7 +60,7 @@ class Dialer {
 
   // Returns a connection for one request. Warns on standard error of each manager that it skips.
   // Errors: unavailable, denied, unauthenticated, invalid, precondition.
-  Result<Link> take();
+  Result<Link> take(Wording wording = Wording::whole);
   // Keeps a connection for a later request. Requires: its last response has just ended.
   void put_back(Link link);
   // Turns off failover to other managers: all later connections go to the current address().

@@ -180,6 +180,19 @@ std::optional<std::string_view> Response::header(std::string_view name) const {
   return std::nullopt;
 }
 
+// Docker's daemon tells these errors apart only by their words.
+static ErrorReason reason_of_dockerd(const std::string& message) {
+  constexpr std::pair<const char*, ErrorReason> kPhrases[] = {
+      {"No such image", ErrorReason::no_such_image},
+      {"not a swarm manager", ErrorReason::not_a_manager},
+      {"volume is in use - [", ErrorReason::volume_in_use},
+      {"executable file not found", ErrorReason::command_not_found}};
+  for (const auto& [words, reason] : kPhrases) {
+    if (message.find(words) != std::string::npos) return reason;
+  }
+  return ErrorReason::none;
+}
+
 Status success_of(const Response& response) {
   if (response.status < 400) return {};
   const nlohmann::json body = parse_json(response.body);
@@ -191,7 +204,13 @@ Status success_of(const Response& response) {
   if (message.empty()) {
     message = "the daemon answered with HTTP status " + std::to_string(response.status);
   }
-  return fail(error_kind_from_http(response.status), std::move(message));
+  ErrorReason reason = ErrorReason::none;
+  if (body.is_object() && body.contains("reason") && body["reason"].is_string()) {
+    reason = reason_named(body["reason"].get<std::string>());
+  } else if (response.header("Server").value_or("").starts_with("Docker/")) {
+    reason = reason_of_dockerd(message);
+  }
+  return fail(error_kind_from_http(response.status), std::move(message), reason);
 }
 
 std::string url_escape(std::string_view text) {

@@ -40,10 +40,7 @@ Result<Json> find(const Daemon& daemon, const std::string& name,
     Result<Json> object =
         daemon.get(std::string(kind.before) + url_escape(name) + std::string(kind.after));
     if (object) return object;
-    // A worker or a node outside a cluster can't look up cluster objects. Docker's API tells this
-    // case from other errors only by its fixed message.
-    const bool no_manager = kind.on_managers && object.error().kind == ErrorKind::unavailable &&
-                            object.error().message.find("not a swarm manager") != std::string::npos;
+    const bool no_manager = kind.on_managers && object.error().reason == ErrorReason::not_a_manager;
     if (!type && (means_absent(object.error().kind) || no_manager)) continue;
     if (means_absent(object.error().kind)) break;
     return object;

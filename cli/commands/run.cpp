@@ -245,9 +245,7 @@ Result<std::string> create_to_run(const Daemon& daemon, const RunOptions& option
   SKEP_TRY_ASSIGN(const Json body, run_body(options, arguments));
   const std::string path = "/containers/create?name=" + url_escape(options.name.value_or(""));
   Result<Json> created = daemon.post_without_timeout(path, compact(body));
-  // If the image is missing, pull it and try again. The error message has to be checked, because
-  // the status 404 could also mean a missing network.
-  if (!created && created.error().message.find("No such image") != std::string::npos) {
+  if (!created && created.error().reason == ErrorReason::no_such_image) {
     SKEP_TRY(pull_missing_image(daemon, arguments[0]));
     created = daemon.post_without_timeout(path, compact(body));
   }
@@ -320,9 +318,9 @@ void add_run_command(Command parent, const Daemon& daemon) {
     const Result<int> code = run_container(options, arguments, daemon);
     if (code) return code;
     std::fprintf(stderr, "%s\n", code.error().message.c_str());
-    // Exit with 127 if the command wasn't found. Like docker, detect that by runc's error message.
-    return code.error().message.find("executable file not found") == std::string::npos ? kRunFailed
-                                                                                       : 127;
+    // The exit codes are those of a shell, and of docker.
+    if (code.error().reason == ErrorReason::command_not_found) return 127;
+    return code.error().reason == ErrorReason::command_not_executable ? 126 : kRunFailed;
   });
 }
 

@@ -266,14 +266,8 @@ Result<int> init(const OptionTable& options, const Daemon& daemon) {
   SKEP_TRY(options.apply(body));
   const bool locks = flag_at(body, "/Spec/EncryptionConfig/AutoLockManagers");
   body["AutoLockManagers"] = locks;
-  Result<Json> made = daemon.post("/swarm/init", body);
-  if (!made) {
-    const std::string& why = made.error().message;
-    // Recognise Docker's error for an ambiguous address, and add the same hint as the docker CLI.
-    const bool ambiguous = why.find("could not choose an IP address to advertise") != why.npos;
-    return fail(made.error().kind, why + (ambiguous ? " - specify one with --advertise-addr" : ""));
-  }
-  const std::string node = text_at(*made, "");
+  SKEP_TRY_ASSIGN(const Json made, daemon.post("/swarm/init", body));
+  const std::string node = text_at(made, "");
   std::printf("Swarm initialized: current node (%s) is now a manager.\n\n", node.c_str());
   SKEP_TRY(print_join_line(daemon, "worker", node));
   std::printf(

@@ -104,7 +104,8 @@ Result<int> dial_stdio(Daemon daemon) {
   if (!daemon.host && !daemon.flags.context && environment_value("SKEP_HOST").empty())
     daemon.host = kLocalHost;
   SKEP_TRY_ASSIGN(const EngineClient engine, daemon.client());
-  SKEP_TRY_ASSIGN(Dialer::Link link, engine.dialer().take());
+  // The client at the other end of ssh puts the error into a sentence of its own.
+  SKEP_TRY_ASSIGN(Dialer::Link link, engine.dialer().take(Dialer::Wording::cause_only));
   Connection::Pump pump;
   pump.input_file = STDIN_FILENO;
   pump.output_file = STDOUT_FILENO;

@@ -440,8 +440,13 @@ void add_volume_remove(const Command& group, const Daemon& daemon) {
   command.flag("-f,--force", force, "Force the removal of one or more volumes");
   command.run([&](const Strings& names) -> Result<int> {
     SKEP_TRY(daemon.stay_on_machine());
-    Result<int> removed = remove_each(daemon, "/volumes", names, force ? "?force=1" : "");
-    if (!removed && removed.error().message.find("volume is in use - [") != std::string::npos) {
+    bool any_in_use = false;
+    Result<int> removed = request_each(names, [&](const std::string& name) {
+      Result<Json> answer = daemon.del("/volumes/" + url_escape(name) + (force ? "?force=1" : ""));
+      any_in_use |= !answer && answer.error().reason == ErrorReason::volume_in_use;
+      return answer;
+    });
+    if (any_in_use) {
       removed.error().message +=
           "\nStopped containers count too. Remove those in brackets with `skep " +
           (daemon.node ? "--node " + *daemon.node + " " : std::string()) + "rm ID`.";

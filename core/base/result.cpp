@@ -27,8 +27,17 @@ constexpr std::array<ErrorKindInfo, 16> kKinds = {{
     {"deadline", 504, 8, -11},
     {"cancelled", 499, 8, -10},
     {"internal", 500, 1, -12},
-    {"plugin_lost", 500, 1, -13},
+    {"plugin_lost", 500, 1, -15},
 }};
+
+// In the order of the enumerators.
+constexpr std::string_view kReasonNames[] = {"",
+                                             "no_such_image",
+                                             "not_a_manager",
+                                             "volume_in_use",
+                                             "command_not_found",
+                                             "command_not_executable",
+                                             "closed_by_peer"};
 
 }  // namespace
 
@@ -36,7 +45,24 @@ const ErrorKindInfo& info(ErrorKind kind) {
   return kKinds[static_cast<size_t>(kind)];
 }
 
+std::string_view reason_name(ErrorReason reason) {
+  return kReasonNames[static_cast<size_t>(reason)];
+}
+
+ErrorReason reason_named(std::string_view name) {
+  for (size_t i = 0; i < std::size(kReasonNames); ++i) {
+    if (kReasonNames[i] == name) return static_cast<ErrorReason>(i);
+  }
+  return ErrorReason::none;
+}
+
+ErrorReason error_reason_from_abi(int32_t abi_code) {
+  if (abi_code == -13) return ErrorReason::command_not_found;
+  return abi_code == -14 ? ErrorReason::command_not_executable : ErrorReason::none;
+}
+
 ErrorKind error_kind_from_abi(int32_t abi_code) {
+  if (error_reason_from_abi(abi_code) != ErrorReason::none) return ErrorKind::invalid;
   if (abi_code == -8) return ErrorKind::denied;       // shared by two kinds
   if (abi_code == -5) return ErrorKind::unavailable;  // shared by two kinds
   for (size_t i = 0; i < kKinds.size(); ++i) {
@@ -54,7 +80,7 @@ ErrorKind error_kind_from_http(int http_status) {
 }
 
 Error Error::within(std::string_view where) const& {
-  return {kind, std::string(where) + ": " + message};
+  return {kind, std::string(where) + ": " + message, reason};
 }
 
 void assertion_failed(const char* condition, const char* reason, const char* file, int line) {

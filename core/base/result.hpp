@@ -5,7 +5,8 @@
 // part first: "service web: constraint 'node.rol==worker': unknown key".
 //
 // The kind, not the text, determines the HTTP status, the CLI's exit code and the plugin ABI code.
-// All three are in one table (result.cpp), so they cannot drift apart.
+// All three are in one table (result.cpp), so they cannot drift apart. No code may decide by the
+// words of a message: an error that must be told from others of its kind gets an ErrorReason.
 //
 // A broken invariant is not an Error. Use SKEP_ASSERT, which is enabled in every build and aborts
 // the process. An assertion must never depend on input from a peer, a user, a plugin or a disk.
@@ -40,6 +41,22 @@ enum class ErrorKind : uint8_t {
   plugin_lost,      // The driver died during the call.
 };
 
+// Tells apart errors of one kind, for a caller that treats them differently. Most errors have none.
+enum class ErrorReason : uint8_t {
+  none,
+  no_such_image,           // not_found: the node lacks the image, so a pull may help
+  not_a_manager,           // precondition: the node is a worker, or in no cluster
+  volume_in_use,           // conflict: containers have the volume
+  command_not_found,       // invalid: the container lacks the program that it should run
+  command_not_executable,  // invalid: it has that file, but can't run it
+  closed_by_peer,          // the other side has closed the connection between two messages
+};
+
+// Converts a reason to and from its name in the API's errors. `none` has the empty name, and stands
+// for any unknown name.
+std::string_view reason_name(ErrorReason reason);
+ErrorReason reason_named(std::string_view name);
+
 struct ErrorKindInfo {
   std::string_view name;  // snake_case, as in logs
   int http_status;
@@ -50,8 +67,9 @@ struct ErrorKindInfo {
 // Returns the name, HTTP status, exit code and plugin ABI code of an error kind.
 const ErrorKindInfo& info(ErrorKind kind);
 
-// The kind for a code that a plugin returned; an unknown code is `internal`.
+// The kind and the reason for a code that a plugin returned; an unknown code is `internal`.
 ErrorKind error_kind_from_abi(int32_t abi_code);
+ErrorReason error_reason_from_abi(int32_t abi_code);
 
 // The kind for an HTTP status from the daemon (used by the CLI); an unknown status is `internal`.
 ErrorKind error_kind_from_http(int http_status);
@@ -59,6 +77,7 @@ ErrorKind error_kind_from_http(int http_status);
 struct [[nodiscard]] Error {
   ErrorKind kind = ErrorKind::internal;
   std::string message;  // one sentence for users: no trailing full stop, no newline
+  ErrorReason reason = ErrorReason::none;
 
   // Returns the same error with context prepended: "where: message".
   Error within(std::string_view where) const&;
@@ -70,8 +89,9 @@ template <class T>
 using Result = tl::expected<T, Error>;
 using Status = Result<void>;
 
-inline tl::unexpected<Error> fail(ErrorKind kind, std::string message) {
-  return tl::unexpected<Error>(Error{kind, std::move(message)});
+inline tl::unexpected<Error> fail(ErrorKind kind, std::string message,
+                                  ErrorReason reason = ErrorReason::none) {
+  return tl::unexpected<Error>(Error{kind, std::move(message), reason});
 }
 inline tl::unexpected<Error> fail(Error error) {
   return tl::unexpected<Error>(std::move(error));

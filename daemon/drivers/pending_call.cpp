@@ -154,7 +154,8 @@ bool CallTable::finish(uint64_t number, Result<std::string> outcome) {
 void CallTable::complete(uint64_t number, skep_status status, std::string_view reply,
                          std::string_view error) {
   Result<std::string> outcome = std::string(reply);
-  if (status != SKEP_OK) outcome = fail(error_kind_from_abi(status), std::string(error));
+  if (status != SKEP_OK)
+    outcome = fail(error_kind_from_abi(status), std::string(error), error_reason_from_abi(status));
   if (!finish(number, std::move(outcome))) {
     log.misbehaves(number, "the operation was completed more than once, or was never started");
   }

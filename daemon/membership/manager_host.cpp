@@ -73,12 +73,14 @@ Status ManagerHost::require() const {
     return fail(ErrorKind::precondition,
                 "This node is not a swarm manager. Worker nodes can't be used to view or modify "
                 "cluster state. Please run this command on a manager node or promote the current "
-                "node to a manager.");
+                "node to a manager.",
+                ErrorReason::not_a_manager);
   }
   return fail(
       ErrorKind::precondition,
       "This node is not a swarm manager. Use \"docker swarm init\" or \"docker swarm join\" "
-      "to connect this node to swarm and try again.");
+      "to connect this node to swarm and try again.",
+      ErrorReason::not_a_manager);
 }
 
 const store::Store* ManagerHost::store() const {

@@ -55,9 +55,10 @@ void Connection::take(std::shared_ptr<Listener> listener, boost::system::error_c
   if (!code) return resume(std::move(listener));
   deliver(*listener);
   Error reason = tls_error(code);
-  if (code == asio::error::eof) {
-    reason.message =
-        reader_.in_frame() ? "the connection was cut in the middle of a frame" : kClosedByPeer;
+  if (code == asio::error::eof && reader_.in_frame()) {
+    reason.message = "the connection was cut in the middle of a frame";
+  } else if (code == asio::error::eof) {
+    reason = {reason.kind, "the peer closed the connection", ErrorReason::closed_by_peer};
   }
   close(reason);
 }

@@ -38,8 +38,6 @@ class Connection : public std::enable_shared_from_this<Connection> {
   static constexpr size_t kQueueBytesMax = 16 * 1024 * 1024;
   static constexpr size_t kSendWaitBytes = 1024 * 1024;  // send_wait waits until less is queued
   static constexpr std::chrono::seconds kStall{20};
-  // The reason's message when the peer has closed the connection between two frames.
-  static constexpr const char* kClosedByPeer = "the peer closed the connection";
   static constexpr std::chrono::seconds kLinger{1};  // for the Goodbye to be read
 
   using OnFrame = std::function<void(const rpc::Frame&)>;

@@ -101,10 +101,10 @@ ServerPeer::ServerPeer(std::shared_ptr<ServerContext> context,
 void ServerPeer::start(std::function<void()> on_gone) {
   connection_->start(
       [self = shared_from_this()](const rpc::Frame& frame) { self->on_frame(frame); },
-      [self = shared_from_this(), on_gone](const Error& reason) {
+      [self = shared_from_this(), on_gone](const Error& end) {
         // Every tunnel and image download has a connection of its own, so a normal end is no news.
-        if (reason.message != Connection::kClosedByPeer)
-          self->log("connection of " + self->who() + " ended: " + reason.message);
+        if (end.reason != ErrorReason::closed_by_peer)
+          self->log("connection of " + self->who() + " ended: " + end.message);
         for (const auto& [stream, call] : self->calls_) {
           call->abandoned = true;
           self->cancel(call);

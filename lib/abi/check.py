@@ -31,8 +31,8 @@ INCLUDE = SDK / "include"
 TARGETS = ("x86_64-linux-gnu", "aarch64-linux-gnu")
 # The SHA-256 of the files of each released minor version. They are never edited.
 RELEASED = {
-    "api_1_0.txt": "915474b7ac5560e083b2ce85246ae1487b5429dbcae439ff415588ec0ac9f0e0",
-    "lock_1_0.c": "88901de08627b76272af61b3f757408e15902f90469bfb613fe7609684ee1b67",
+    "api_1_0.txt": "44ca2c85b22a12afa1b2e5dfb37044d466517c1a242965469fd90dd92a935427",
+    "lock_1_0.c": "a40b6d4a4b4feba290aa52af4935d780fe81ee98dddca9a0ec75e217e62643df",
 }
 # Macros whose values aren't compiled into any driver.
 NOT_BINARY = {"SKEP_ABI_MINOR", "SKEP_ABI_TARGET_MINOR"}

@@ -21,7 +21,7 @@ json Outcome::field(std::string_view name) const {
 }
 
 std::string status_name(skep_status status) {
-  static constexpr std::array<std::pair<skep_status, std::string_view>, 15> kNames{{
+  static constexpr std::array<std::pair<skep_status, std::string_view>, 17> kNames{{
       {SKEP_OK, "OK"},
       {SKEP_PENDING, "PENDING"},
       {SKEP_E_INVALID, "INVALID"},
@@ -36,6 +36,8 @@ std::string status_name(skep_status status) {
       {SKEP_E_CANCELLED, "CANCELLED"},
       {SKEP_E_DEADLINE, "DEADLINE"},
       {SKEP_E_INTERNAL, "INTERNAL"},
+      {SKEP_E_NOCOMMAND, "NOCOMMAND"},
+      {SKEP_E_NOEXEC, "NOEXEC"},
       {SKEP_E_PLUGIN_LOST, "PLUGIN_LOST"},
   }};
   for (const auto& [code, name] : kNames) {

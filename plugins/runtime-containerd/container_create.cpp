@@ -434,7 +434,7 @@ void Containers::create_task(Draft& draft) {
   };
   RpcStatus status = attempt();
   const auto deadline = std::chrono::steady_clock::now() + kRemainsTimeout;
-  while ((status.code == RpcCode::already_exists || mentions_leftovers(status.message)) &&
+  while ((status.code == RpcCode::already_exists || shows(status.message, Symptom::leftovers)) &&
          std::chrono::steady_clock::now() < deadline) {
     // containerd is still cleaning up after an interrupted create with the same id.
     std::this_thread::sleep_for(kRemainsInterval);
@@ -453,8 +453,8 @@ void Containers::create_task(Draft& draft) {
     throw_if_failed(status);
   }
   const std::string text = useful_part(status.message);
-  if (says_missing_program(text) || says_not_executable(text) || says_bad_setting(text))
-    throw Failure(SKEP_E_INVALID, text);
+  throw_if_bad_command(text);
+  if (shows(text, Symptom::bad_setting)) throw Failure(SKEP_E_INVALID, text);
   throw Failure(SKEP_E_INTERNAL, text);
 }
 

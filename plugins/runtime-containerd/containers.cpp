@@ -58,8 +58,7 @@ const char* state_name(types::Status status) {
 // Whether a call timed out. containerd and the shim share our deadline, so they may time out first
 // and report it with their own message, sometimes under the code "unknown".
 bool ran_out_of_time(const RpcStatus& status) {
-  return status.code == RpcCode::deadline_exceeded ||
-         status.message.find("context deadline exceeded") != std::string::npos;
+  return status.code == RpcCode::deadline_exceeded || shows(status.message, Symptom::timed_out);
 }
 
 Failure still_running(const std::string& id) {
@@ -199,7 +198,7 @@ json Containers::start(const json& request) {
       status.code == RpcCode::unavailable || status.code == RpcCode::deadline_exceeded;
   if (!status.ok() && !unknown) fs::remove(start_file(id), ignored);
   const std::string text = useful_part(status.message);
-  if (says_missing_program(text) || says_not_executable(text)) throw Failure(SKEP_E_INVALID, text);
+  throw_if_bad_command(text);
   throw_if_failed(status);
   return {{"pid", started.reply().pid()}, {"started_at", now}};
 }
@@ -374,7 +373,7 @@ json Containers::update(const json& request) {
   change.mutable_resources()->set_value(limits.dump());
   const RpcStatus status = rpc_.begin<Empty>("Tasks/Update", change).status();
   const std::string text = useful_part(status.message);
-  if (says_bad_setting(text)) throw Failure(SKEP_E_INVALID, text);
+  if (shows(text, Symptom::bad_setting)) throw Failure(SKEP_E_INVALID, text);
   throw_if_failed(status);
   return json::object();
 }

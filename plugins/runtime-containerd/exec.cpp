@@ -157,10 +157,10 @@ json Execs::start(const json& request) {
                                       for_process<tasks::DeleteProcessRequest>(request), {},
                                       [](RpcStatus, tasks::DeleteResponse&) {});
     const std::string text = useful_part(status.message);
-    if (text.find("in a paused container") != std::string::npos || text.ends_with("` is paused"))
-      throw not_running(start.container_id());
-    if (says_missing_program(text)) throw Failure(SKEP_E_NOTFOUND, text);
-    if (says_not_executable(text) || says_bad_setting(text)) throw Failure(SKEP_E_INVALID, text);
+    if (shows(text, Symptom::paused)) throw not_running(start.container_id());
+    if (shows(text, Symptom::missing_program)) throw Failure(SKEP_E_NOTFOUND, text);
+    if (shows(text, Symptom::not_executable) || shows(text, Symptom::bad_setting))
+      throw Failure(SKEP_E_INVALID, text);
     throw_if_failed({status.code, text});
   }
   {

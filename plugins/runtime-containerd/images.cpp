@@ -37,10 +37,6 @@ constexpr size_t kListBytesMax = 16 << 20;  // a quarter of the plugin host's li
 constexpr size_t kListValuesMax = 500'000;
 constexpr size_t kWordBytesMax = 64;
 
-bool contains_any(std::string_view text, std::initializer_list<std::string_view> parts) {
-  return std::any_of(parts.begin(), parts.end(), [&](auto part) { return contains(text, part); });
-}
-
 void fail_pull(PendingCall& held, const std::string& reference, const RpcStatus& status) {
   const std::string& text = status.message;
   const std::string host = registry_of(reference);
@@ -51,21 +47,16 @@ void fail_pull(PendingCall& held, const std::string& reference, const RpcStatus&
   }
   // Check for network errors before login errors. An unreachable token server also yields "failed
   // to fetch oauth token", which would be misreported below as denied access.
-  if (contains_any(text, {"dial tcp", "read tcp", "write tcp", "failed to do request",
-                          "connection reset", "unexpected EOF", ": EOF", "i/o timeout",
-                          "handshake timeout", "429 Too Many Requests", "500 Internal Server Error",
-                          "502 Bad Gateway", "503 Service Unavailable", "504 Gateway Timeout"})) {
+  if (shows(text, Symptom::registry_unreachable)) {
     return held.fail(SKEP_E_UNAVAILABLE, "the registry " + host + " does not answer: " + text);
   }
-  if (contains_any(
-          text, {"401 Unauthorized", "403 Forbidden", "authorization failed", "insufficient_scope",
-                 "failed to fetch oauth token", "failed to fetch anonymous token"})) {
+  if (shows(text, Symptom::registry_denies)) {
     return held.fail(SKEP_E_DENIED, "pull access denied for " + reference + ": " + text);
   }
-  if (contains(text, "no match for platform")) {
+  if (shows(text, Symptom::wrong_platform)) {
     return held.fail(SKEP_E_INVALID, reference + " has no version for " + own_platform());
   }
-  if (status.code == RpcCode::not_found || contains(text, ": not found")) {
+  if (status.code == RpcCode::not_found || shows(text, Symptom::no_such_image)) {
     return held.fail(SKEP_E_NOTFOUND, "No such image: " + reference);
   }
   if (status.code == RpcCode::deadline_exceeded) {

@@ -20,6 +20,7 @@
 #include <thread>
 #include <vector>
 
+#include "runtime-containerd/text.hpp"
 #include "skep/cpp/driver.hpp"
 
 namespace skep::containerd {
@@ -468,7 +469,7 @@ void throw_if_failed(const RpcStatus& status) {
   if (status.code == RpcCode::unavailable) {
     throw sdk::Failure(SKEP_E_UNAVAILABLE, "containerd does not answer: " + status.message);
   }
-  if (status.message.find("no space left on device") != std::string::npos) {
+  if (shows(status.message, Symptom::disk_full)) {
     throw sdk::Failure(SKEP_E_EXHAUSTED, "the disk is full: " + status.message);
   }
   for (const auto& [theirs, ours] : kStatusCodes) {

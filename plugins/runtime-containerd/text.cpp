@@ -7,12 +7,15 @@
 #include <google/protobuf/timestamp.pb.h>
 #include <openssl/evp.h>
 
+#include <algorithm>
 #include <array>
 #include <cctype>
 #include <csignal>
 #include <ctime>
+#include <map>
 #include <random>
 #include <utility>
+#include <vector>
 
 #include "sdk/os/text.hpp"
 #include "skep/cpp/driver.hpp"
@@ -178,31 +181,45 @@ std::string useful_part(std::string_view text) {
   return in_words_of_runc(std::string(text));
 }
 
-bool says_missing_program(std::string_view text) {
-  return contains(text, "executable file not found") ||
-         (contains(text, "exec: \"") && contains(text, "no such file or directory"));
+bool shows(std::string_view error, Symptom symptom) {
+  // An error shows a symptom if it contains one of these phrases. A * stands for any text.
+  static const std::map<Symptom, std::vector<std::string_view>> kPhrases = {
+      {Symptom::missing_program,
+       {"executable file not found", "exec: \"*no such file or directory"}},
+      {Symptom::not_executable,
+       {"permission denied", "exec format error", "is a directory", "exec: \"", "chdir to "}},
+      {Symptom::bad_setting,
+       {"is not in a separate kernel namespace", "the sysctl `", " /proc/sys/", " `/proc/sys/",
+        "wrong rlimit value", "error setting rlimit", "rlimit `", "cannot be mounted because it is",
+        "not a directory", "write *invalid argument", "write *numerical result out of range"}},
+      {Symptom::paused, {"in a paused container", "` is paused"}},
+      {Symptom::leftovers,
+       {"mkdir *file exists", "container with given ID already exists",
+        "container `*` already exists"}},
+      {Symptom::timed_out, {"context deadline exceeded"}},
+      {Symptom::disk_full, {"no space left on device"}},
+      {Symptom::registry_unreachable,
+       {"dial tcp", "read tcp", "write tcp", "failed to do request", "connection reset",
+        "unexpected EOF", ": EOF", "i/o timeout", "handshake timeout", "429 Too Many Requests",
+        "500 Internal Server Error", "502 Bad Gateway", "503 Service Unavailable",
+        "504 Gateway Timeout"}},
+      {Symptom::registry_denies,
+       {"401 Unauthorized", "403 Forbidden", "authorization failed", "insufficient_scope",
+        "failed to fetch oauth token", "failed to fetch anonymous token"}},
+      {Symptom::wrong_platform, {"no match for platform"}},
+      {Symptom::no_such_image, {": not found"}},
+  };
+  return std::ranges::any_of(kPhrases.at(symptom), [&](std::string_view phrase) {
+    const size_t star = phrase.find('*');
+    const size_t start = error.find(phrase.substr(0, star));
+    return start != error.npos &&
+           (star == phrase.npos || contains(error.substr(start), phrase.substr(star + 1)));
+  });
 }
 
-bool says_not_executable(std::string_view text) {
-  return contains(text, "permission denied") || contains(text, "exec format error") ||
-         contains(text, "is a directory") || contains(text, "exec: \"") ||
-         contains(text, "chdir to ");
-}
-
-bool says_bad_setting(std::string_view text) {
-  for (const char* words : {"is not in a separate kernel namespace", "the sysctl `", " /proc/sys/",
-                            " `/proc/sys/", "wrong rlimit value", "error setting rlimit",
-                            "rlimit `", "cannot be mounted because it is", "not a directory"}) {
-    if (contains(text, words)) return true;
-  }
-  return contains(text, "write ") &&  // to a cgroup's file
-         (contains(text, "invalid argument") || contains(text, "numerical result out of range"));
-}
-
-bool mentions_leftovers(std::string_view text) {
-  return (contains(text, "mkdir ") && text.ends_with("file exists")) ||
-         contains(text, "container with given ID already exists") ||
-         (contains(text, "container `") && contains(text, "` already exists"));
+void throw_if_bad_command(const std::string& error) {
+  if (shows(error, Symptom::missing_program)) throw sdk::Failure(SKEP_E_NOCOMMAND, error);
+  if (shows(error, Symptom::not_executable)) throw sdk::Failure(SKEP_E_NOEXEC, error);
 }
 
 std::string url_encoded(std::string_view text) {

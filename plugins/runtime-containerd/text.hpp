@@ -33,17 +33,28 @@ std::string normalise_reference(std::string_view reference);
 std::string registry_of(std::string_view reference);
 
 // Strips runc's and containerd's prefixes from an error message, leaving the cause for the user.
-// An error of crun gets runc's words where clients depend on them. The says_ functions expect this
-// function's result.
+// An error of crun gets runc's words where clients depend on them.
 std::string useful_part(std::string_view runtime_error);
-// True when the text says that a program does not exist, or can't be executed.
-bool says_missing_program(std::string_view runtime_error);
-bool says_not_executable(std::string_view runtime_error);
-// True when the text says that the runtime or the kernel refuses one of the container's settings.
-bool says_bad_setting(std::string_view runtime_error);
-// Whether the error says that a folder or container with the same id still exists, left over from
-// an earlier task.
-bool mentions_leftovers(std::string_view runtime_error);
+
+// What an error of containerd, runc or crun can tell us. They give it only as text.
+enum class Symptom : uint8_t {
+  missing_program,  // this and the next three need the result of useful_part()
+  not_executable,
+  bad_setting,  // the runtime or the kernel refuses one of the container's settings
+  paused,
+  leftovers,  // a folder or container with the same id is left over from an earlier task
+  timed_out,
+  disk_full,
+  registry_unreachable,
+  registry_denies,
+  wrong_platform,
+  no_such_image,
+};
+bool shows(std::string_view error, Symptom symptom);
+
+// Throws Failure with SKEP_E_NOCOMMAND or SKEP_E_NOEXEC if the result of useful_part() says that
+// a container's command can't be run.
+void throw_if_bad_command(const std::string& error);
 
 // Percent-encoding of a URL's query value.
 std::string url_encoded(std::string_view text);

@@ -38,7 +38,7 @@ Image shown(drivers::ImageInfo info) {
 }
 
 tl::unexpected<Error> no_such_image(const std::string& reference) {
-  return fail(ErrorKind::not_found, "No such image: " + reference);
+  return fail(ErrorKind::not_found, "No such image: " + reference, ErrorReason::no_such_image);
 }
 
 }  // namespace

@@ -44,8 +44,9 @@ struct Downloads {
   // Whether all layers are downloaded, and only unpacking remains. Unpacking reports no progress,
   // so silence from then on doesn't mean that the registry has stalled.
   bool only_unpacks() const {
+    static constexpr char kDownloaded[] = "Download complete";  // a value of the drivers' contract
     return !layers.empty() && std::ranges::all_of(layers, [](const auto& layer) {
-      return layer.second.status == "Download complete";
+      return layer.second.status == kDownloaded;
     });
   }
 };
@@ -95,7 +96,8 @@ asio::awaitable<Result<TaskImage>> TaskImages::ensure(ImageNeed need) {
     }
   }
   if (!image && image.error().kind == ErrorKind::not_found) {
-    co_return fail(ErrorKind::not_found, "No such image: " + need.image);
+    co_return fail(ErrorKind::not_found, "No such image: " + need.image,
+                   ErrorReason::no_such_image);
   }
   if (!image) co_return fail(std::move(image).error());
   if (is_id) here.reference = image->id;

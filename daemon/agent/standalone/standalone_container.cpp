@@ -70,11 +70,8 @@ bool wants_restart(const StandaloneRecord& record) {
 
 // The exit code for a command that couldn't start, as a shell and Docker report it.
 int64_t exit_code_for(const Error& failed_start) {
-  const auto says = [&](const char* text) {
-    return failed_start.message.find(text) != std::string::npos;
-  };
-  if (says("executable file not found") || says("no such file or directory")) return 127;
-  return says("permission denied") ? 126 : 128;
+  if (failed_start.reason == ErrorReason::command_not_found) return 127;
+  return failed_start.reason == ErrorReason::command_not_executable ? 126 : 128;
 }
 
 }  // namespace

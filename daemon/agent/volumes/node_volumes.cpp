@@ -224,7 +224,8 @@ asio::awaitable<Status> NodeVolumes::remove(std::string name, bool force) {
     const StoredVolume* stored = table_.find(name);
     if (!stored || users(*stored).empty()) return {};
     return fail(ErrorKind::conflict,
-                "remove " + name + ": volume is in use - [" + joined(users(*stored)) + "]");
+                "remove " + name + ": volume is in use - [" + joined(users(*stored)) + "]",
+                ErrorReason::volume_in_use);
   };
   const StoredVolume* stored = table_.find(name);
   if (!stored && force) co_return Status();

@@ -308,8 +308,8 @@ Result<RegistryLogin> parse_registry_login(std::string_view header);
 
 // --- small responses
 
-// {"message": text}: the body of every error.
-std::string error_to_json(std::string_view message);
+// {"message": text}: the body of every error. It also has "reason" if the error has one.
+std::string error_to_json(const Error& error);
 // {"ID": id}: the response to a create.
 std::string created_to_json(std::string_view id);
 // A bare JSON string, as returned by /swarm/init.

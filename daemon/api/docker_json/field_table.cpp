@@ -57,8 +57,10 @@ std::string document_text(const Json& json) {
   return json.dump(-1, ' ', false, Json::error_handler_t::replace);
 }
 
-std::string error_to_json(std::string_view message) {
-  return document_text(Json{{"message", std::string(message)}});
+std::string error_to_json(const Error& error) {
+  Json json{{"message", error.message}};
+  if (error.reason != ErrorReason::none) json["reason"] = reason_name(error.reason);
+  return document_text(json);
 }
 
 std::string created_to_json(std::string_view id) {

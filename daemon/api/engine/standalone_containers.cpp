@@ -120,7 +120,8 @@ asio::awaitable<Status> check_platform(Context& context, std::string platform, s
       (platform + "/").starts_with(own + "/"))
     co_return Status();
   co_return fail(ErrorKind::not_found,
-                 "No such image: " + image + " is for " + own + ", not " + platform);
+                 "No such image: " + image + " is for " + own + ", not " + platform,
+                 ErrorReason::no_such_image);
 }
 
 // A node has one runtime for all its containers, so `--runtime` can only name that one.

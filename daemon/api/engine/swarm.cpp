@@ -112,20 +112,20 @@ Result<const store::View*> need_store(const Context& context) {
   std::string text(kNotManager);
   const manager::Membership membership = context.control.membership();
   if (membership.log_lost) return fail(ErrorKind::unavailable, membership.error);
-  if (membership.state == manager::LocalState::locked) {
-    text = manager::kLockedMessage;
-  } else if (membership.state == manager::LocalState::inactive) {
+  if (membership.state == manager::LocalState::locked)
+    return fail(ErrorKind::precondition, std::string(manager::kLockedMessage));
+  if (membership.state == manager::LocalState::inactive) {
     text +=
         "Use \"docker swarm init\" or \"docker swarm join\" to connect this node to swarm and try "
         "again.";
   } else if (membership.is_manager) {
-    text = manager::kNoLeaderMessage;
+    return fail(ErrorKind::precondition, std::string(manager::kNoLeaderMessage));
   } else {
     text +=
         "Worker nodes can't be used to view or modify cluster state. Please run this command on a "
         "manager node or promote the current node to a manager.";
   }
-  return fail(ErrorKind::precondition, std::move(text));
+  return fail(ErrorKind::precondition, std::move(text), ErrorReason::not_a_manager);
 }
 
 Result<uint64_t> need_version(const Request& request) {

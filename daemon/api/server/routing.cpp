@@ -241,7 +241,7 @@ void record_audit_event(EventLog& events, const Request& request, const Response
 }  // namespace
 
 Response error_response(const Error& error) {
-  return Response::json(docker_json::error_to_json(error.message), info(error.kind).http_status);
+  return Response::json(docker_json::error_to_json(error), info(error.kind).http_status);
 }
 
 Dispatcher::Dispatcher() {

@@ -115,6 +115,25 @@ Status enter_acme_folder(const AcmeJob& job) {
   return {};
 }
 
+// The failures of uacme that another run can cure.
+enum class Cure : uint8_t { none, create_account, repeat };
+
+struct AcmeRun {
+  Result<std::string> pem;  // the chain and the key, if uacme has made them
+  Cure cure = Cure::none;
+};
+
+Cure cure_for(const std::string& output) {
+  // uacme 1.7 gives up if a challenge without a token, such as dns-persist-01, is listed before
+  // http-01. Let's Encrypt shuffles that list for each request, and reuses the pending order.
+  constexpr std::pair<const char*, Cure> kCures[] = {
+      {"no account associated", Cure::create_account}, {"failed to parse challenge", Cure::repeat}};
+  for (const auto& [words, cure] : kCures) {
+    if (output.find(words) != std::string::npos) return cure;
+  }
+  return Cure::none;
+}
+
 // Makes one sentence of uacme's output, which has the CA's problem document if there was one.
 tl::unexpected<Error> acme_failure(const std::string& output) {
   const auto rest_of_line = [&](std::string_view start) {
@@ -135,8 +154,9 @@ tl::unexpected<Error> acme_failure(const std::string& output) {
   return fail(ErrorKind::internal, "the ACME client failed on the leader: " + rest_of_line(""));
 }
 
-// Runs `uacme VERB [ARGUMENT]`, and returns the chain and the key if it has made them.
-Result<std::string> run_uacme(const AcmeJob& job, const char* verb, const std::string& argument) {
+// Runs `uacme VERB [ARGUMENT]`.
+AcmeRun run_uacme(const AcmeJob& job, const char* verb, const std::string& argument) {
+  AcmeRun run;
   const auto work = [&]() -> Result<std::string> {
     SKEP_TRY(enter_acme_folder(job));
     std::vector<std::string> words = model::split(
@@ -148,11 +168,15 @@ Result<std::string> run_uacme(const AcmeJob& job, const char* verb, const std::s
     // uacme would take a host name for a file, if its working directory had one of that name.
     if (chdir("/etc/ssl") != 0) return fail_errno("can't enter uacme's folder");
     SKEP_TRY_ASSIGN(const os::Exit ended, run_unprivileged(job, words, "the CA"));
-    if (ended.status != 0) return acme_failure(ended.output);
+    if (ended.status != 0) {
+      run.cure = cure_for(ended.output);
+      return acme_failure(ended.output);
+    }
     return os::read_or_empty(job.host + "/cert.pem") + "\n" +
            os::read_or_empty("private/" + job.host + "/key.pem");
   };
-  return std::async(std::launch::async, work).get();  // the namespace ends with this new thread
+  run.pem = std::async(std::launch::async, work).get();  // the namespace ends with this new thread
+  return run;
 }
 
 }  // namespace
@@ -186,21 +210,17 @@ Status check_name(const AcmeJob& job) {
 }
 
 Status ensure_account(const AcmeJob& job) {
-  Result<std::string> done = run_uacme(job, "update", job.settings.email);
-  if (!done && done.error().message.find("no account associated") != std::string::npos)
-    done = run_uacme(job, "new", job.settings.email);
-  SKEP_TRY(done);
+  AcmeRun run = run_uacme(job, "update", job.settings.email);
+  if (run.cure == Cure::create_account) run = run_uacme(job, "new", job.settings.email);
+  SKEP_TRY(run.pem);
   return {};
 }
 
 Result<std::string> order_certificate(const AcmeJob& job) {
-  // uacme 1.7 gives up if a challenge without a token, such as dns-persist-01, is listed before
-  // http-01. Let's Encrypt shuffles that list for each request, and reuses the pending order.
-  constexpr int kShufflesMax = 8;
+  constexpr int kRunsMax = 8;
   for (int tried = 1;; ++tried) {
-    Result<std::string> pem = run_uacme(job, "issue", job.host);
-    if (pem || tried == kShufflesMax || !pem.error().message.ends_with("failed to parse challenge"))
-      return pem;
+    const AcmeRun run = run_uacme(job, "issue", job.host);
+    if (run.cure != Cure::repeat || tried == kRunsMax) return run.pem;
   }
 }
 

@@ -87,7 +87,9 @@ typedef int32_t skep_status;
 #define SKEP_E_CANCELLED (-10)  /* ended at the host's request */
 #define SKEP_E_DEADLINE (-11)   /* timed out: the object's state is unknown */
 #define SKEP_E_INTERNAL (-12)   /* anything else */
-#define SKEP_E_PLUGIN_LOST (-13) /* set only by the host: the driver's process exited */
+#define SKEP_E_NOCOMMAND (-13)  /* a container lacks the program to run: the host gives up */
+#define SKEP_E_NOEXEC (-14)     /* it has that file, but can't execute it: the host gives up */
+#define SKEP_E_PLUGIN_LOST (-15) /* set only by the host: the driver's process exited */
 
 /* Limits. The host fails a longer reply, drops a longer item and truncates a longer error. */
 #define SKEP_ID_MAX 128u             /* bytes of an object id */

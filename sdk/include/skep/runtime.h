@@ -240,9 +240,11 @@ typedef struct skep_runtime_1 {
    *   warning?            text                 A sentence for the user about limits that this node
    *                                            can't enforce.
    * Errors:
-   *   NOTFOUND  the image is not on the node: "No such image: REF"
-   *   EXISTS    the id exists with another request
-   *   INVALID   the request can't be carried out; the message names the field
+   *   NOTFOUND   the image is not on the node: "No such image: REF"
+   *   EXISTS     the id exists with another request
+   *   INVALID    the request can't be carried out; the message names the field
+   *   NOCOMMAND  as for start, if the runtime finds that out now
+   *   NOEXEC     as for start, if the runtime finds that out now
    * [changes id] [60 s] */
   skep_call create;
 
@@ -255,7 +257,8 @@ typedef struct skep_runtime_1 {
    *   started_at  time
    * Errors:
    *   NOTFOUND      there is no such container
-   *   INVALID       the command can't be executed; the message says why
+   *   NOCOMMAND     the command's program doesn't exist; the container gets the exit code 127
+   *   NOEXEC        it can't be executed, and the message says why; the exit code is 126
    *   PRECONDITION  it has already ended
    * [changes id] */
   skep_call start;

@@ -120,13 +120,14 @@ TEST_CASE_METHOD(WithDriver,
 
 TEST_CASE_METHOD(WithDriver,
                  "a missing or non-executable program fails with the reason and leaks nothing") {
-  for (const char* program : {"no-such-program", "/etc/plain"}) {
+  for (const auto& [program, status] :
+       {std::pair("no-such-program", SKEP_E_NOCOMMAND), std::pair("/etc/plain", SKEP_E_NOEXEC)}) {
     const std::string id = world.new_id();
     json request = world.request(id, "");
     request["command"] = {program};
     const Outcome outcome = call(runtime.create, request);
     INFO(outcome.error);
-    CHECK(outcome.status == SKEP_E_INVALID);
+    CHECK(outcome.status == status);
     CHECK(outcome.error.starts_with("exec: \""));
     CHECK(call(runtime.inspect, {{"id", id}}).status == SKEP_E_NOTFOUND);
     CHECK(world.shell(ctr + "snapshots ls").find(id) == std::string::npos);

@@ -162,7 +162,7 @@ TEST_CASE_METHOD(WithDriver,
   world.shell("mount -t tmpfs root " + bundle + "/rootfs");
   json request = world.request(id, "");
   request["command"] = {"/no/such/program"};
-  CHECK(call(runtime.create, request).status == SKEP_E_INVALID);
+  CHECK(call(runtime.create, request).status == SKEP_E_NOCOMMAND);
   CHECK_FALSE(std::filesystem::exists(bundle));
 }
 

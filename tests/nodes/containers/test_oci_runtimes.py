@@ -32,11 +32,19 @@ def test_info_names_the_runtime_in_use_and_no_other_can_be_asked_for():
     node1.docker(f"create --runtime nvidia {BUSYBOX} true", fails=f"starts all containers with {runtime}")
 
 
+def failed_container(command):
+    container = node1.docker(f"create {BUSYBOX} {command}")
+    node1.docker("start", container, fails=".")
+    return container
+
+
 def test_a_command_that_cannot_start_has_the_exit_code_of_a_shell():
     start("box")
     for command, status, reason in (("nope", 127, "executable file not found"), ("/nope", 127, "no such file"),
                                     ("/etc/passwd", 126, "permission denied"), ("/etc", 126, "/etc")):
         node1.docker(f"run --rm {BUSYBOX} {command}", status=status, fails=reason)
+        node1.skep(f"run --rm {BUSYBOX} {command}", status=status, fails=reason)
+        assert node1.docker("inspect -f {{.State.ExitCode}}", failed_container(command)) == str(status)
         node1.docker(f"exec box {command}", status=status, fails=reason)
 
 

@@ -329,7 +329,7 @@ TEST_CASE("a start that fails is the user's error, and the rule doesn't repeat i
   skep::testing::need_root();
   StandaloneWorld world;
   const std::string id = world.create(StandaloneWorld::request(RestartRule::always)).value().id;
-  world.runtime.start_error = "x: executable file not found in $PATH";
+  world.runtime.start_error = "there is no x";
   CHECK_FALSE(world.run(world.owner(id).start()));
   CHECK(world.row(id)->standalone->stage == StandaloneStage::idle);
   CHECK(world.row(id)->exit_code == 127);

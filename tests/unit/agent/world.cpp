@@ -64,7 +64,8 @@ Reply<drivers::CreatedContainer> FakeRuntime::create(drivers::ContainerRequest r
 
 Reply<drivers::StartedContainer> FakeRuntime::start(std::string id) {
   SKEP_CO_TRY(hindered("start"));
-  if (!start_error.empty()) co_return fail(ErrorKind::invalid, start_error);
+  if (!start_error.empty())
+    co_return fail(ErrorKind::invalid, start_error, ErrorReason::command_not_found);
   const auto at = containers.find(id);
   if (at == containers.end()) co_return fail(ErrorKind::not_found, "no container");
   if (at->second.state == State::created) ++starts;

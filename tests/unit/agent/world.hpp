@@ -79,7 +79,7 @@ class FakeRuntime final : public drivers::RuntimeDriver {
   bool registry_hangs = false;
   std::string image_config = "{}";  // of every image
   std::string pull_user;            // of the last pull
-  std::string start_error;          // empty: starts work
+  std::string start_error;          // about a missing command; empty: starts work
   std::string exec_output;
   int exec_file = -1;  // what the process writes to, when `exec_keeps_running`; the test closes it
   bool exec_keeps_running = false;

@@ -30,6 +30,9 @@ TEST_CASE("each ABI code maps to a kind, and an unknown one to internal") {
   CHECK(error_kind_from_abi(SKEP_E_DENIED) == ErrorKind::denied);
   CHECK(error_kind_from_abi(SKEP_E_INVALID) == ErrorKind::invalid);
   CHECK(error_kind_from_abi(SKEP_E_UNAVAILABLE) == ErrorKind::unavailable);
+  CHECK(error_kind_from_abi(SKEP_E_NOCOMMAND) == ErrorKind::invalid);
+  CHECK(error_reason_from_abi(SKEP_E_NOCOMMAND) == ErrorReason::command_not_found);
+  CHECK(error_reason_from_abi(SKEP_E_NOEXEC) == ErrorReason::command_not_executable);
   CHECK(error_kind_from_abi(SKEP_E_PLUGIN_LOST) == ErrorKind::plugin_lost);
   CHECK(error_kind_from_abi(-99) == ErrorKind::internal);
 }

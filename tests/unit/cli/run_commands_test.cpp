@@ -27,6 +27,17 @@ TEST_CASE("run reports why the wait for its container failed") {
   CHECK(run_skep(daemon, "run busybox") == "lost\nexit 125\n");
 }
 
+TEST_CASE("run pulls an image because of the error's reason, whatever its words") {
+  FakeDaemon daemon;
+  const bool has_reason = GENERATE(false, true);
+  daemon.answer("POST /containers/create", 404,
+                has_reason ? R"({"message":"absent","reason":"no_such_image"})"
+                           : R"({"message":"No such image"})");
+  daemon.answer("POST /images/create", 200, "");
+  run_skep(daemon, "run busybox");
+  CHECK(daemon.asked().size() == (has_reason ? 3 : 1));
+}
+
 TEST_CASE("exec fails if its command has no exit code") {
   FakeDaemon daemon;
   daemon.answer("POST /containers/c1/exec", 201, R"({"Id":"e1"})");

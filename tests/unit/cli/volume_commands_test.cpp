@@ -93,7 +93,8 @@ TEST_CASE("volume ls sends its filters as they are, and lists in docker's order 
 TEST_CASE("volume rm continues after a failure and exits with an error") {
   FakeDaemon daemon;
   daemon.answer("DELETE /volumes/b", 204, "");
-  daemon.answer("DELETE /volumes/a", 409, R"({"message":"remove a: volume is in use - [c]"})");
+  daemon.answer("DELETE /volumes/a", 409,
+                R"({"message":"remove a: volume is in use - [c]","reason":"volume_in_use"})");
   CHECK(run_skep(daemon, "volume rm a b") ==
         "b\nError response from daemon: remove a: volume is in use - [c]\n"
         "Stopped containers count too. Remove those in brackets with `skep rm ID`.\nexit 1\n");

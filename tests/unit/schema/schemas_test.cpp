@@ -17,9 +17,9 @@ using skep::schema::schema_of;
 using skep::schema::schemas;
 
 // The codes of skep/abi.h that an operation may end with, without SKEP_E_.
-const std::set<std::string> codes = {"INVALID",       "NOTFOUND",     "EXISTS",    "BUSY",
-                                     "UNAVAILABLE",   "PRECONDITION", "EXHAUSTED", "DENIED",
-                                     "UNIMPLEMENTED", "CANCELLED",    "DEADLINE",  "INTERNAL"};
+const std::set<std::string> codes = {
+    "INVALID", "NOTFOUND",      "EXISTS",    "BUSY",     "UNAVAILABLE", "PRECONDITION", "EXHAUSTED",
+    "DENIED",  "UNIMPLEMENTED", "CANCELLED", "DEADLINE", "NOCOMMAND",   "NOEXEC",       "INTERNAL"};
 
 // Every field under "properties" must have a description, directly or through a reference.
 void look_at_fields(const json& schema, const json& definitions, const std::string& where,
