@@ -48,7 +48,7 @@ find_package(fmt REQUIRED)
 find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
 
-foreach(folder sdk lib core compose daemon cli)
+foreach(folder sdk lib core compose daemon cli features)
   add_subdirectory(${folder})
 endforeach()
 foreach(driver runtime-containerd net-bridge net-cni net-vxlan lb-ebpf lb-ipvs volume-csi volume-local volume-rbd volume-rexray)

@@ -62,17 +62,18 @@ skep_library(skep_cli_commands
     commands/snapshot.cpp commands/spec_lists.cpp commands/swarm.cpp commands/swarm_lock.cpp
     commands/ui.cpp
     commands/stats.cpp commands/status.cpp
-    commands/https.cpp
     commands/system.cpp commands/task_rows.cpp commands/users.cpp commands/stored_images.cpp commands/volumes.cpp
     client/volume_data.cpp commands/volume_copies.cpp output/new_file.cpp output/converge.cpp output/job_runs.cpp output/terminal.cpp
   LINK skep_model skep_engine_client skep_cli_text skep_cli_grammar skep_cli_plugin
   PRIVATE_LINK nlohmann_json::nlohmann_json LibArchive::LibArchive OpenSSL::Crypto)
 target_compile_definitions(skep_cli_commands PUBLIC SKEP_VERSION="${SKEP_VERSION}")
 
+skep_library(skep_cli_features SOURCES features.cpp LINK skep_cli_commands skep_all_feature_cli)
+
 skep_library(skep_cli_stack
   SOURCES stack/commands.cpp stack/project_files.cpp stack/rollout.cpp
     stack/builds.cpp stack/image_files.cpp stack/folder_archive.cpp stack/folders.cpp
-  LINK skep_cli_commands skep_compose PRIVATE_LINK nlohmann_json::nlohmann_json LibArchive::LibArchive OpenSSL::Crypto)
+  LINK skep_cli_features skep_cli_commands skep_compose PRIVATE_LINK nlohmann_json::nlohmann_json LibArchive::LibArchive OpenSSL::Crypto)
 
 skep_library(skep_cli_backup
   SOURCES backup/commands.cpp backup/job.cpp backup/repository.cpp backup/restic.cpp backup/restore.cpp backup/save.cpp

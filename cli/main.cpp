@@ -8,6 +8,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands/commands.hpp"
+#include "cli/features.hpp"
 #include "cli/grammar/grammar.hpp"
 #include "cli/output/terminal.hpp"
 #include "cli/playground/commands.hpp"
@@ -37,7 +38,9 @@ int main(int argc, char** argv) {
   add_volume_commands(root, daemon);
   add_file_commands(root, daemon);
   add_user_commands(root, daemon);
-  add_https_commands(root, daemon);
+  for (const skep::CliFeature* feature : skep::cli_features()) {
+    if (feature->add_commands) feature->add_commands(root, daemon);
+  }
   add_ui_command(root, daemon);
   add_plugin_commands(root, daemon);
   add_inspect_commands(root, daemon);
@@ -69,6 +72,8 @@ int main(int argc, char** argv) {
 
   add_playground_commands(grammar.library_app());
   add_help_examples(grammar);
+  for (const skep::CliFeature* feature : skep::cli_features())
+    grammar.add_examples(feature->examples);
   try {
     return grammar.parse_and_run(argc, argv);
   } catch (const nlohmann::json::exception& wrong) {  // with --node, a worker writes the answer

@@ -5,22 +5,23 @@ if(SKEP_COVERAGE)
 endif()
 
 skep_library(skep_feature_level SOURCES model/feature_level.cpp)
+skep_library(skep_no_feature_rules SOURCES no_features.cpp)
 skep_library(skep_model
   SOURCES
     base/address.cpp base/base64.cpp base/ids.cpp base/printable.cpp base/result.cpp base/text.cpp base/time_text.cpp
     base/schedule.cpp base/units.cpp
     templates/functions.cpp templates/syntax.cpp templates/template.cpp templates/value.cpp
     model/objects.cpp model/rollout.cpp model/task_conditions.cpp
-    rules/allowed_clients.cpp rules/constraint.cpp rules/docker_paths.cpp rules/files.cpp rules/generic_resources.cpp
-    rules/host_grants.cpp rules/https_label.cpp rules/image_reference.cpp rules/local_volumes.cpp rules/log_drivers.cpp rules/modes.cpp
+    rules/allowed_clients.cpp rules/constraint.cpp rules/docker_paths.cpp rules/features.cpp rules/files.cpp rules/generic_resources.cpp
+    rules/host_grants.cpp rules/image_reference.cpp rules/local_volumes.cpp rules/log_drivers.cpp rules/modes.cpp
     rules/mounts.cpp rules/network_attachments.cpp rules/networks.cpp rules/platforms.cpp rules/roles.cpp
     rules/service_warnings.cpp rules/system_objects.cpp rules/task_templates.cpp rules/ties.cpp rules/validate.cpp rules/volume_steps.cpp
-  LINK skep_feature_level)
+  LINK skep_feature_level skep_no_feature_rules)
 
 add_subdirectory(model/codec)
 add_subdirectory(raft)
 set(SKEP_HEADERS store)
-foreach(module store allocator orchestrator scheduler dispatcher identity update endpoints probes health https backup images status)
+foreach(module store allocator orchestrator scheduler dispatcher identity update endpoints probes health backup images status)
   add_subdirectory(${module})
 endforeach()
 
@@ -32,7 +33,7 @@ skep_library(skep_planner
     planner/restore_plan.cpp
     planner/addresses.cpp planner/data_paths.cpp planner/deadlines.cpp planner/dependencies.cpp planner/evictions.cpp
     planner/feature_level.cpp planner/node_keys.cpp planner/placement.cpp planner/planner.cpp planner/restarts.cpp
-    planner/groups.cpp planner/https_proxy.cpp planner/root_rotation.cpp planner/schedules.cpp planner/services.cpp planner/updates.cpp
+    planner/groups.cpp planner/root_rotation.cpp planner/schedules.cpp planner/services.cpp planner/updates.cpp
     planner/volumes/attachments.cpp planner/volumes/claims.cpp planner/volumes/leases.cpp
   LINK skep_update skep_identity skep_orchestrator skep_scheduler skep_dispatcher skep_store_codec
        skep_allocator skep_backup skep_store skep_model)

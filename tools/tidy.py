@@ -34,6 +34,13 @@ version""".split())
 LAYER_0 = "(base|templates|model|rules)/"
 # (files, forbidden includes, reason)
 LAYERS = [
+    (r"(?!features/|tests/|(daemon|cli)/features\.cpp)", r"features/", "only a program's list of features may name one"),
+    (r"(daemon|cli)/features\.cpp", r"features/(?!\w+/feature\.hpp)", "a list needs only each feature's feature.hpp"),
+    (r"features/\w+/rules/", r"(compose|daemon|cli|sdk|lib|plugins|tests|skep)/|features/\w+/(daemon|cli)/",
+     "a feature's rules are as pure as the core"),
+    (r"features/\w+/daemon/", r"(cli|plugins|tests)/|features/\w+/cli/|skep/", "this part of a feature belongs to skepd"),
+    (r"features/\w+/cli/", r"(daemon|plugins|tests)/|features/\w+/daemon/", "this part of a feature belongs to skep"),
+    (r"features/\w+/feature\.hpp", r".", "the lists include this file, so it only declares the feature's parts"),
     (r"compose/", rf"(daemon|cli|sdk|lib|plugins|tests)/|core/(?!{LAYER_0})|fstream", "compose does no I/O, and knows only the model"),
     (r"core/", r"(compose|daemon|cli|sdk|lib|plugins|tests|skep)/", "core must not depend on higher layers"),
     (r"core/base/", r"core/(?!base/)", "core/base is the lowest layer"),
@@ -96,7 +103,8 @@ OWN_JSON = "|".join([
 # (pattern, where it is forbidden, exceptions, message)
 EVERYWHERE = r""
 HEADERS = r".*\.(hpp|h)$"
-PURE = r"core/"
+PURE = r"core/|features/\w+/rules/"
+DAEMON = r"daemon/|features/\w+/daemon/"
 # The C++ that must use sdk/os. The archiver and the conformance kit confine processes in ways of their own.
 TOOLBOX_USERS = r"(core|compose|cli|daemon|plugins|features|lib/host|sdk/net)/.*pp$"
 FORBIDDEN_CODE = [
@@ -115,19 +123,19 @@ FORBIDDEN_CODE = [
      "name a constant kCamelCase"),
     (r"\bspdlog(::|/)", EVERYWHERE, r"daemon/base/log\.cpp|tests/", "log through daemon/base/log.hpp"),
     # Storage has its own seam to the file system, for tests that lose unsynced writes.
-    (r"\b(create_director(y|ies)|mkdir(at)?)\(", r"daemon/", r"daemon/(base/folders|storage/file_system)\.cpp",
+    (r"\b(create_director(y|ies)|mkdir(at)?)\(", DAEMON, r"daemon/(base/folders|storage/file_system)\.cpp",
      "make folders with base::make_folder, which states their mode"),
     # A raw string literal is blank here, and may be parsed.
-    (r"[jJ]son::(parse|sax_parse|accept)\((?!\s*\))", r"(daemon|cli|plugins)/", OWN_JSON,
+    (r"[jJ]son::(parse|sax_parse|accept)\((?!\s*\))", r"(daemon|cli|features|plugins)/", OWN_JSON,
      "it has no bounds: use parse_json() of sdk/os/json.hpp"),
     (r"<boost/asio\.hpp>", EVERYWHERE, None, "include only the Asio headers you need"),
-    (r"\basio::detached\b", r"daemon/", None, "it drops exceptions: use async::spawn"),
+    (r"\basio::detached\b", DAEMON, None, "it drops exceptions: use async::spawn"),
     (r"(\.|->)detach\(\)", EVERYWHERE, None, "a detached thread"),
     (r"\bsystem_clock\b", EVERYWHERE,
      # gRPC's alarms accept no other clock.
      r"daemon/base/clock\.cpp|cli/clock\.cpp|plugins/runtime-containerd/rpc\.cpp|tests/",
      "wall time comes from the clock adapter"),
-    (r"\bsteady_clock\b", r"daemon/", r"daemon/base/clock\.", "time comes from daemon/base/clock.hpp"),
+    (r"\bsteady_clock\b", DAEMON, r"daemon/base/clock\.", "time comes from daemon/base/clock.hpp"),
     (r"\b(class|struct)\s+\w+(Manager|Helper|Helpers|Util|Utils)\b", EVERYWHERE, None, "the name is too vague"),
     (r"\bcatch \(\.\.\.\) \{\s*\}", EVERYWHERE, None, "a swallowed exception"),
     (r"\b(steady_clock|random_device|getenv|this_thread|time)\b\s*(::|\(|\{)", PURE, None,
@@ -269,24 +277,28 @@ def includes(path):
 
 def check_includes(path):
     for number, angled, name in includes(path):
+        if ".." in name.split("/"):
+            report(path, number, f"includes {name}: name a header from the root, so that the layers can be checked")
         for files, forbidden, why in LAYERS:
             if re.match(files, path) and re.match(forbidden, name):
                 report(path, number, f"includes {name}: {why}")
         if re.match(r"(?!tests/)" + HEADERS, path) and HEAVY.search(name) and path not in HEAVY_ALLOWED:
             report(path, number, f"{name} in a header: use a forward declaration, and include it in one adapter")
-        if path.startswith("core/"):
+        if (feature := re.match(r"features/\w+/", path)) and name.startswith("features/") and not name.startswith(feature[0]):
+            report(path, number, f"includes {name}: a feature must not depend on another")
+        if re.match(PURE, path):
             check_core_include(path, number, angled, name)
 
 
 def check_core_include(path, number, angled, name):
     if name.endswith(".pb.h") or name.startswith("google/protobuf"):
-        if not re.match(r"core/(model/codec/|raft/codec/|store/.*codec)", path):
-            report(path, number, f"{name}: protobuf is allowed only in codecs")
+        if not re.match(r"core/(model/codec/|raft/codec/|store/.*codec)|features/\w+/rules/requests\.cpp", path):
+            report(path, number, f"{name}: protobuf is allowed only in codecs, such as a feature's rules/requests.cpp")
     elif name.startswith("tl/"):
         if path != "core/base/expected.hpp":
             report(path, number, f"{name}: use core/base/expected.hpp")
     elif angled and name not in CORE_STD and name != "fmt/core.h":
-        report(path, number, f"<{name}> in core: only standard headers without I/O are allowed")
+        report(path, number, f"<{name}> in pure code: only standard headers without I/O are allowed")
 
 
 SLEEP = re.compile(r"\b(sleep_for|sleep_until|usleep)\s*\(|::sleep\(")
@@ -342,7 +354,7 @@ FOREIGN_TEXT = {
     "cli/client/registry_login.cpp": "Docker's credential helpers",
     "cli/client/ssh.cpp": "ssh",
     "compose/relative_binds.cpp": "the contents of a project's files",
-    "daemon/manager/https/acme.cpp": "uacme",
+    "features/https/daemon/acme.cpp": "uacme",
     "lib/host/instance.cpp": "the dynamic linker",
     "plugins/lb-ipvs/rules.cpp": "nft",
     "plugins/net-bridge/firewall.cpp": "nft",
@@ -437,8 +449,10 @@ def may_overload(one, other):
 
 
 def module_of(path):
-    """The nearest folder with a CMakeLists.txt."""
+    """The nearest folder with a CMakeLists.txt, or a feature's part."""
     folder = os.path.dirname(path)
+    if path.startswith("features/"):
+        return folder
     return folder if os.path.exists(os.path.join(ROOT, folder, "CMakeLists.txt")) else module_of(folder)
 
 
@@ -551,7 +565,7 @@ def check_dead_files(paths):
                 named.add(os.path.normpath(word[1:] if word.startswith("/") else os.path.join(folder, word)))
     included = {name.rsplit("/", 1)[-1] for path in paths if path.endswith(CPP) for _, _, name in includes(path)}
     for path in paths:
-        if path.endswith((".cpp", ".c")) and path not in named:
+        if path.endswith((".cpp", ".c")) and path not in named and not re.fullmatch(r"features/\w+/(rules|daemon|cli)/\w+\.cpp", path):
             report(path, 1, "unused file: no CMakeLists.txt names it")
         if path.endswith((".hpp", ".h")) and not path.startswith(("sdk/", "cmake/")) and path.rsplit("/", 1)[-1] not in included:
             report(path, 1, "unused file: nothing includes it")
@@ -575,7 +589,7 @@ def check_links(path):
             report(path, line, f"broken link: {found[1]}")
         elif anchor and full.endswith(".md") and anchor not in anchors(read(full)):
             report(path, line, f"no such heading: {found[1]}")
-    for found in re.finditer(r"`((?:core|daemon|cli|features|sdk|lib(?!/skep/)|plugins|tests|docs|tools|cmake|web)/[\w./-]*)`", text):
+    for found in re.finditer(r"`((?:core|daemon|cli|features(?!/NAME)|sdk|lib(?!/skep/)|plugins|tests|docs|tools|cmake|web)/[\w./-]*)`", text):
         if not os.path.exists(os.path.join(ROOT, found[1])):
             report(path, line_at(text, found.start()), f"no such path: {found[1]}")
 
@@ -631,6 +645,13 @@ def check_file(path):
         check_links(path)
 
 
+def check_features(paths):
+    for folder in sorted({found[0] for path in paths if (found := re.match(r"features/\w+/", path))}):
+        for name in ("README.md", "feature.hpp"):
+            if folder + name not in paths:
+                report(folder, 1, f"a feature needs a {name}")
+
+
 def check_traps(paths):
     named = set()
     for path in paths:
@@ -649,6 +670,7 @@ def main():
             check_file(path)
     check_header("tools/tidy.py")
     check_dead_files(paths)
+    check_features(paths)
     check_traps(paths)
     check_feature_levels(paths)
     check_units(paths)

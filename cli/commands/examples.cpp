@@ -202,23 +202,6 @@ skep backup inspect
 # Make no more backups; those in the repository stay
 skep backup off
 
-# Get certificates from Let's Encrypt for all services with the label skep.https
-skep https setup --agree-tos --email admin@example.com
-# Sign the names below home.arpa with the cluster's private CA
-skep https setup --private-domain home.arpa
-# See when each certificate expires, or why there is none
-skep https ls
-# See which CA is set
-skep https inspect
-# Print the root that the clients of private names must trust
-skep https ca
-# Use a wildcard certificate that you have bought
-skep https import fullchain.pem key.pem
-# Go back to certificates that skep orders
-skep https rm '*.example.com'
-# Try again now that port 80 is open
-skep https renew shop.example.com
-
 # Let Alice deploy services; give her the file alice.dockercontext
 skep user add --role deploy alice
 # List the users with their roles

@@ -11,6 +11,7 @@
 #include "cli/clock.hpp"
 #include "cli/commands/commands.hpp"
 #include "cli/commands/task_rows.hpp"
+#include "cli/features.hpp"
 #include "cli/output/converge.hpp"
 #include "cli/output/terminal.hpp"
 #include "cli/stack/builds.hpp"
@@ -46,8 +47,6 @@ Result<Json> stack_objects(const Daemon& daemon, const std::string& stack, const
 //
 // A deploy loads and translates the Compose file, builds images, sends the request, and watches the
 // tasks. If it fails, the failed tasks' logs are read before the deploy is undone.
-
-constexpr model::Nanoseconds kPendingNamesWaitMax = std::chrono::seconds(30);  // for a usual order
 
 struct DeployOptions {
   ProjectOptions project;
@@ -306,47 +305,6 @@ Status find_filled_volumes(const Daemon& daemon, const Json& services) {
   return {};
 }
 
-// One line for each URL of the services `sites`, from the answer of GET /skep/v1/https. The step is
-// `waiting` while a name is pending and has no problem.
-ProgressStep url_states(const Json& answer, const std::set<std::string>& sites) {
-  ProgressStep step{.end = ProgressEnd::succeeded};
-  for (const Json& name : array_at(answer, "/Names")) {
-    const std::string state = text_at(name, "/State"), problem = text_at(name, "/Problem");
-    const std::string text = !problem.empty()   ? "needs attention: " + problem
-                             : state == "valid" ? "has a valid certificate."
-                                                : "is " + state + "; see `skep https ls`.";
-    for (const Json& route : array_at(name, "/Routes")) {
-      if (!sites.contains(text_at(route, "/Service"))) continue;
-      step.lines.push_back(
-          {"https://" + text_at(name, "/Name") + text_at(route, "/Path"), text, {}});
-      if (state == "pending" && problem.empty()) step.end = ProgressEnd::waiting;
-    }
-  }
-  return step;
-}
-
-// Prints each URL of the specs `services` with its state, after a short wait for pending names. A
-// failure is only printed, because the deploy has succeeded.
-void print_urls(const Daemon& daemon, const Json& services, const WaitOptions& options) {
-  std::set<std::string> sites;
-  for (const Json& spec : services) {
-    if (!text_at(spec, "/Labels/skep.https").empty()) sites.insert(text_at(spec, "/Name"));
-  }
-  if (sites.empty() || options.detach || options.dry_run) return;
-  const model::WallTime deadline = std::min(options.deadline(), now() + kPendingNamesWaitMax);
-  ProgressStep urls;
-  const auto poll = [&]() -> Result<ProgressStep> {
-    SKEP_TRY_ASSIGN(const Json answer, daemon.get("/skep/v1/https"));
-    urls = url_states(answer, sites);
-    if (urls.end == ProgressEnd::succeeded || now() > deadline)
-      return ProgressStep{.end = ProgressEnd::succeeded};
-    return ProgressStep{{{"HTTPS", "waiting for the proxy and the certificates", {}}}};
-  };
-  if (const Result<ProgressEnd> end = show_progress(poll, {options.quiet}); !end)
-    say("WARNING: can't read the state of the stack's URLs: " + end.error().message, stderr);
-  for (const ProgressLine& line : urls.lines) say(line.name + " " + line.text);
-}
-
 Result<int> deploy_project(const DeployOptions& options, const Strings& arguments,
                            const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const compose::Project project, options.project.load(arguments));
@@ -384,7 +342,12 @@ Result<int> deploy_project(const DeployOptions& options, const Strings& argument
   }
   if (!options.wait.dry_run) remove_unused_folders(daemon, project.name);
   const Result<int> code = stack.watch(Rollout::Kind::deploy);
-  if (code && *code == 0) print_urls(daemon, body["Services"], options.wait);
+  if (code && *code == 0 && !options.wait.detach && !options.wait.dry_run) {
+    const Deployed deployed{body["Services"], options.wait.deadline(), options.wait.quiet};
+    for (const CliFeature* feature : cli_features()) {
+      if (feature->after_deploy) feature->after_deploy(daemon, deployed);
+    }
+  }
   if (code || code.error().kind != ErrorKind::conflict || options.no_rollback) return code;
   const Result<std::string> undone = stack.undo();
   return fail(ErrorKind::conflict,

@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "cli/features.hpp"
 #include "cli/output/job_runs.hpp"
 #include "core/base/printable.hpp"
 #include "core/base/text.hpp"
@@ -46,7 +47,7 @@ struct SlotSummary {
   std::string error;          // the error of a failed task
   std::string doing;          // the state or error of the task that is starting
   bool fits_no_node = false;  // the starting task can't be placed
-  std::string closed_task;    // the id of a running task whose port for skep.https is closed
+  std::string closed_task;    // the id of a running task with a required port that is closed
 };
 
 std::map<std::string, SlotSummary> slots_in(const Json& service, const Json& tasks,
@@ -83,10 +84,19 @@ std::map<std::string, SlotSummary> slots_in(const Json& service, const Json& tas
   return slots;
 }
 
-// Whether `change` gives another value to a label skep.https that the service had before.
-bool edits_https_label(const Json& change) {
-  return std::ranges::any_of(array_at(change, "/Fields"), [](const Json& field) {
-    return text_at(field, "/Path") == "Labels.skep.https" && field.contains("Before");
+// Whether `test` holds for the name of any label that requires ports.
+bool any_ports_label(const auto& test) {
+  return std::ranges::any_of(cli_features(), [&](const CliFeature* feature) {
+    return !feature->ports_label.empty() && test(std::string(feature->ports_label));
+  });
+}
+
+// Whether `change` gives another value to such a label that the service had before.
+bool edits_ports_label(const Json& change) {
+  return any_ports_label([&](const std::string& label) {
+    return std::ranges::any_of(array_at(change, "/Fields"), [&](const Json& field) {
+      return text_at(field, "/Path") == "Labels." + label && field.contains("Before");
+    });
   });
 }
 
@@ -94,13 +104,13 @@ bool edits_https_label(const Json& change) {
 
 Rollout::Rollout(Kind kind, const Json& changes, const Json& tasks_before, model::WallTime deadline)
     : kind_(kind), deadline_(deadline) {
-  bool restarts_any = false;  // then a new sidecar may be about to open a site's port
+  bool restarts_any = false;  // then a new sidecar may be about to open a required port
   for (const Json& change : changes) {
     const std::string action = text_at(change, "/Action");
     drops_unchanged_ = drops_unchanged_ || action != "keep";
     if (text_at(change, "/Kind") != "service" || action == "remove") continue;
     const bool restarts = action == "create" || flag_at(change, "/Restarts");
-    watched_[text_at(change, "/Name")] = {action != "keep", restarts, edits_https_label(change)};
+    watched_[text_at(change, "/Name")] = {action != "keep", restarts, edits_ports_label(change)};
     restarts_any |= restarts;
   }
   for (const Json& task : tasks_before) {
@@ -145,7 +155,7 @@ Rollout::Verdict Rollout::judge(const Json& service, const Json& tasks, Watched&
     if (slot.runs || slot.completed) continue;
     doing = slot.failures > 0 ? "restarting after: " + slot.error : slot.doing;
     fits_no_node = slot.failures == 0 && slot.fits_no_node;
-    has_wrong_port = watched.edits_https_label && started_tasks_.contains(slot.closed_task);
+    has_wrong_port = watched.edits_ports_label && started_tasks_.contains(slot.closed_task);
   }
   const std::string update = text_at(service, "/UpdateStatus/State"),
                     message = text_at(service, "/UpdateStatus/Message");
@@ -177,10 +187,11 @@ Rollout::Verdict Rollout::judge(const Json& service, const Json& tasks, Watched&
             counts + " ended with exit code 0" +
                 (again ? ", and will start again; restart: \"no\" runs it once" : "")};
   }
-  // A site's running tasks and the proxy apply a new label skep.https, and may then report a problem.
-  const bool is_changed_site =
-      watched.changed && !text_at(service, "/Spec/Labels/skep.https").empty();
-  const bool is_monitored = (watched.restarts || is_changed_site || failures > 0) && running > 0 &&
+  // Running tasks check the ports of a changed label, and may then report a problem.
+  const bool checks_again = watched.changed && any_ports_label([&](const std::string& label) {
+                              return !text_at(service, "/Spec/Labels/" + label).empty();
+                            });
+  const bool is_monitored = (watched.restarts || checks_again || failures > 0) && running > 0 &&
                             now - watched.since < monitor_period(service);
   const bool goes_on = is_monitored || model::is_among(update, "updating rollback_started");
   return {goes_on ? ProgressEnd::waiting : ProgressEnd::succeeded, counts + " running"};

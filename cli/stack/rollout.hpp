@@ -4,7 +4,7 @@
 // changed service must stay up for its monitor period. A service has failed when its update or its
 // job has failed, or when a slot is no longer restarted or has failed three times. (Many programs
 // crash once or twice before their database is ready.) In a deploy, a task counts as running only
-// once it listens on the ports of the label skep.https, or its site would be down after a success.
+// once it listens on the ports that its labels require, or it could be down after a success.
 //
 // An unchanged service is watched only if it was up or updating at the start, or if the deploy
 // changed nothing. So a service that was already broken doesn't roll back a good deploy, but a
@@ -41,7 +41,7 @@ class Rollout {
 
  private:
   struct Watched {
-    bool changed = false, restarts = false, edits_https_label = false;
+    bool changed = false, restarts = false, edits_ports_label = false;
     bool shown = false, was_up = false;
     std::string last{};       // the service's state at the last poll
     model::WallTime since{};  // when that state last changed

@@ -1,4 +1,4 @@
-// The certificates of HTTPS sites, and the requests that change them (core/https/certificates.hpp).
+// The certificates of HTTPS sites, and the requests that change them (features/https/rules/certificates.hpp).
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,20 +1,11 @@
-// What users say about HTTPS: the routes in a service's label, and the cluster's settings.
+// The cluster's settings and keys for HTTPS (features/https).
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include <cstdint>
 #include <string>
 #include <vector>
 
 namespace skep::model {
-
-// One entry of the label skep.https. Its texts are safe to write into the proxy's configuration.
-struct HttpsRoute {
-  std::string host;   // lower-case letters, digits, "-" and "."
-  std::string path;   // empty, or as "/api/v1": letters, digits and "/-._~", with no "/" at the end
-  uint16_t port = 0;  // at which the service's tasks speak plain HTTP
-  bool operator==(const HttpsRoute&) const = default;
-};
 
 // What `skep https setup` sets.
 struct HttpsSettings {

@@ -12,7 +12,6 @@
 #include <vector>
 
 #include "core/base/time.hpp"
-#include "core/model/https_settings.hpp"
 
 namespace skep::model {
 
@@ -26,8 +25,6 @@ inline constexpr Nanoseconds kProgressDeadlineDefault = std::chrono::minutes(10)
 // Example: skep.drain-time=5s
 inline constexpr std::string_view kDrainTimeLabel = "skep.drain-time";
 inline constexpr Nanoseconds kDrainDefault = std::chrono::milliseconds(250);
-// The drain time for a service behind the HTTPS proxy, which reuses a connection for half of it.
-inline constexpr Nanoseconds kDrainBehindProxy = std::chrono::seconds(2);
 // The drain time for a service behind the Traefik proxy. Traefik polls the list of tasks every 15
 // s, and may take 2 s more to stop sending connections to a task.
 inline constexpr Nanoseconds kDrainBehindTraefik = std::chrono::seconds(20);
@@ -91,7 +88,6 @@ struct LabelSettings {
   std::optional<Nanoseconds> node_loss_grace;  // absent: the default depends on the task
   std::optional<VolumePolicy> volume_policy;   // absent: the default depends on the mode
   std::vector<Dependency> dependencies;        // in the label's order
-  std::vector<HttpsRoute> https{};             // see core/rules/https_label.hpp
   bool stays_on_drain = false;
   std::string schedule{};  // valid for parse_schedule(); empty: none
   bool operator==(const LabelSettings&) const = default;

@@ -28,6 +28,7 @@
 #include "core/base/time.hpp"
 #include "core/model/backups.hpp"
 #include "core/model/feature_level.hpp"
+#include "core/model/https_settings.hpp"
 #include "core/model/label_settings.hpp"
 #include "core/model/mount_spec.hpp"
 #include "core/model/node_description.hpp"

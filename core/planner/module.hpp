@@ -72,7 +72,6 @@ std::unique_ptr<Module> make_data_paths();
 std::unique_ptr<Module> make_dependencies();
 std::unique_ptr<Module> make_evictions(model::IdSource& ids);
 std::unique_ptr<Module> make_feature_level();
-std::unique_ptr<Module> make_https_proxy(model::IdSource& ids);
 std::unique_ptr<Module> make_node_keys();
 std::unique_ptr<Module> make_placement();
 std::unique_ptr<Module> make_placement_groups(model::IdSource& ids);

@@ -9,6 +9,7 @@
 #include <string>
 
 #include "core/base/text.hpp"
+#include "core/rules/features.hpp"
 
 namespace skep::planner {
 namespace {
@@ -41,7 +42,9 @@ Modules standard_modules(model::IdSource& ids, model::FindTimeZone find_zone) {
   modules.push_back(make_services(ids));
   modules.push_back(make_dependencies());  // after services, which gives a job its next slots
   modules.push_back(make_addresses());
-  modules.push_back(make_https_proxy(ids));  // after addresses, which gives a site its virtual IP
+  for (const model::FeatureRules* feature : model::feature_rules()) {
+    if (feature->make_module) modules.push_back(feature->make_module(ids));
+  }
   modules.push_back(make_node_keys());
   modules.push_back(make_placement());
   modules.push_back(make_updates(ids));

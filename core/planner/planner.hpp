@@ -7,7 +7,7 @@
 // consequences. A large decision takes several such batches (core/planner/batch.hpp).
 //
 // standard_modules() lists the modules. A new module needs one file, a line there and one in
-// module.hpp.
+// module.hpp. A feature brings its own (core/rules/features.hpp).
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

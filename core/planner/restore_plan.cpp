@@ -7,7 +7,6 @@
 #include <algorithm>
 
 #include "core/base/text.hpp"
-#include "core/https/routes.hpp"
 #include "core/orchestrator/restart.hpp"
 #include "core/planner/volumes/leases.hpp"
 #include "core/requests/file_requests.hpp"
@@ -41,7 +40,7 @@ class RestorePlanner {
     // The cluster that made the backup may have removed a user or a label on purpose since.
     if (is_whole() && saved_.cluster()->id != view_.cluster()->id) {
       add_settings();
-      add_https(now);
+      add_features(now);
     }
     for (size_t index = 0; index < wish_.volumes.size(); ++index) {
       if (is_wanted(wish_.volumes[index])) SKEP_TRY(add_volume(index));
@@ -525,28 +524,13 @@ class RestorePlanner {
     }
   }
 
-  // The private CA's certificates aren't copied, because it signs new ones at once.
-  void add_https(model::WallTime now) {
-    const model::Cluster &old = *saved_.cluster(), &own = *view_.cluster();
-    saved_.each<model::Certificate>([&](const store::Row<model::Certificate>& one) {
-      const store::Row<model::Secret> secret = saved_.get(one->secret);
-      const auto present = https::certificate_for(view_, one->hosts.front());
-      if (!secret || (present && present->secret) || one->issuer == model::kPrivateIssuer ||
-          one->not_after <= now)
-        return;
-      plan_.https.push_back({.kind = model::HttpsChange::Kind::store,
-                             .hosts = one->hosts,
-                             .issuer = one->issuer,
-                             .not_before = one->not_before,
-                             .not_after = one->not_after,
-                             .pem = secret->spec.data});
-    });
-    if (old.https_keys.thumbprint.empty() || old.https_keys == own.https_keys) return;
-    if (!own.https_keys.thumbprint.empty())
-      return note("this cluster keeps its own HTTPS settings and private CA");
-    plan_.https.push_back({.settings = old.https, .keys = old.https_keys});
-    for (std::string& text : plan_.https.back().settings.entry_nodes)
-      rewrite_constraint(std::string(https::kProxyService), text);
+  void add_features(model::WallTime now) {
+    const RestoreContext context{saved_, view_, now, std::bind_front(&RestorePlanner::note, this),
+                                 std::bind_front(&RestorePlanner::rewrite_constraint, this)};
+    for (const model::FeatureRules* feature : model::feature_rules()) {
+      if (feature->restore)
+        std::ranges::move(feature->restore(context), std::back_inserter(plan_.features));
+    }
   }
 
   const store::View& saved_;

@@ -12,7 +12,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <functional>
+
 #include "core/requests/user_requests.hpp"
+#include "core/rules/features.hpp"
 
 namespace skep::planner {
 
@@ -47,7 +50,7 @@ struct RestorePlan {
   std::optional<model::ClusterSpec> settings;
   std::map<model::NodeId, model::Node> nodes;  // those that get labels
   std::vector<requests::NewUser> users;
-  std::vector<model::HttpsChange> https;
+  std::vector<model::FeatureRequest> features;
   std::vector<model::NetworkSpec> networks;
   std::vector<model::FileSpec> configs, secrets;
   std::vector<model::VolumeClaim> claims;
@@ -58,6 +61,17 @@ struct RestorePlan {
 
   std::vector<std::string> notes;     // sentences on what differs from the backup
   std::vector<std::string> left_out;  // sentences on what can't be restored yet, with a way out
+};
+
+// What a feature gets to plan its part of a whole restore into another cluster.
+struct RestoreContext {
+  const store::View& saved;  // the backup's state
+  const store::View& view;   // the present cluster's
+  model::WallTime now;
+  // Tells the user, in a sentence, what differs from the backup.
+  std::function<void(std::string)> note;
+  // If a placement constraint of `service` names a lost node, makes it name the substitute.
+  std::function<void(const std::string& service, std::string& constraint)> rewrite_constraint;
 };
 
 // Plans the restore from the state `saved` into the cluster `view`. Reads all of `saved`. Errors:

@@ -12,7 +12,6 @@
 #include "core/allocator/capacity.hpp"
 #include "core/allocator/networks.hpp"
 #include "core/allocator/ports.hpp"
-#include "core/https/routes.hpp"
 #include "core/identity/renewal.hpp"
 #include "core/identity/rotation.hpp"
 #include "core/model/codec/required_level.hpp"
@@ -22,6 +21,7 @@
 #include "core/requests/node_claims.hpp"
 #include "core/requests/stack_requests.hpp"
 #include "core/rules/allowed_clients.hpp"
+#include "core/rules/features.hpp"
 #include "core/rules/image_reference.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/modes.hpp"
@@ -308,7 +308,7 @@ Result<model::ServiceId> create_service(store::Draft& draft, model::ServiceSpec 
   SKEP_TRY(update::check_dependencies(draft, spec));
   SKEP_TRY(allocator::check_stored_bytes(draft, allocator::Storing::more));
   SKEP_TRY(allocator::check_capacity(draft, nullptr, spec));
-  SKEP_TRY(https::check_routes(draft, spec));
+  SKEP_TRY(model::features_admit(draft, spec));
   if (changing.empty()) SKEP_TRY(scheduler::check_group(scheduler::group_of(draft, spec)));
   model::Service service;
   service.id = model::ServiceId{ids.next()};
@@ -416,7 +416,7 @@ Status update_service_among(store::Draft& draft, model::ServiceId id, uint64_t v
     SKEP_TRY(update::check_dependencies(draft, spec));
   SKEP_TRY(allocator::check_stored_bytes(draft, *present, spec));
   SKEP_TRY(allocator::check_capacity(draft, present.get(), spec));
-  SKEP_TRY(https::check_routes(draft, spec, changing));
+  SKEP_TRY(model::features_admit(draft, spec, changing));
   SKEP_TRY(canary_allows(draft, *service, spec.task));
   if (changing.empty()) SKEP_TRY(scheduler::check_group(scheduler::group_of(draft, spec)));
   model::Service updated = *service;

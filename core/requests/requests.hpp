@@ -52,7 +52,7 @@ Result<model::ServiceId> create_service(store::Draft& draft, model::ServiceSpec 
 Status update_service(store::Draft& draft, model::ServiceId id, uint64_t version,
                       model::ServiceSpec spec);
 // Like update_service(), for a deploy that will also update the services in `changing`. The service
-// may take their HTTPS names, so that two services can swap them. Its placement group may have
+// may take their host names, so that two services can swap them. Its placement group may have
 // contradictory constraints until the last change, so the caller must check that group.
 Status update_service_among(store::Draft& draft, model::ServiceId id, uint64_t version,
                             model::ServiceSpec spec, const std::set<std::string>& changing);

@@ -15,10 +15,6 @@
 
 namespace skep::model {
 
-// The image of the HTTPS proxy that comes with skep. Each node loads it from a file of its own
-// installation, so it fits the node's architecture. No registry is asked for this name.
-inline constexpr const char* kShippedProxyImage = "skep-system/haproxy:shipped";
-
 struct ImageReference {
   std::string registry;    // "docker.io", "host:5000"
   std::string repository;  // "library/httpd"

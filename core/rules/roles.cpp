@@ -11,7 +11,7 @@
 #include "core/model/stack.hpp"
 #include "core/rules/allowed_clients.hpp"
 #include "core/rules/encryption.hpp"
-#include "core/rules/https_label.hpp"
+#include "core/rules/features.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/log_drivers.hpp"
 #include "core/rules/network_attachments.hpp"
@@ -30,7 +30,6 @@ constexpr std::array kHarmlessLabels = {kProgressDeadlineLabel,
                                         kDrainTimeLabel,
                                         kNodeLossGraceLabel,
                                         kApiLabel,
-                                        kHttpsLabel,
                                         kAllowLabel,
                                         kAddressLabel,
                                         kVolumesLabel,
@@ -149,9 +148,9 @@ std::string_view host_access(const ServiceSpec& service) {
   if (service.labels.contains(std::string(kNetworkOfLabel))) return "another service's network";
   for (const auto& label : service.labels) {
     const std::string_view key = label.first;
-    if (key.starts_with("skep.") && std::ranges::count(kHarmlessLabels, key) == 0) {
-      return "this skep label";
-    }
+    if (!key.starts_with("skep.") || std::ranges::count(kHarmlessLabels, key) > 0) continue;
+    const FeatureLabel* of_feature = find_feature_label(key);
+    if (!of_feature || of_feature->needs > Role::deploy) return "this skep label";
   }
   return service.endpoint ? access_of_ports(service.endpoint->ports) : "";
 }

@@ -1,5 +1,5 @@
 // The rules for system objects: the services, networks, configs, secrets and images that skep makes
-// for itself, such as the HTTPS proxy and its keys.
+// for itself, such as a feature's service and its keys.
 //
 // An object is a system object if its name begins with "skep-system". Names can't change, and a
 // task's container is named after its service, so there is no label to forge or to remove.

@@ -19,9 +19,9 @@
 #include "core/rules/allowed_clients.hpp"
 #include "core/rules/constraint.hpp"
 #include "core/rules/encryption.hpp"
+#include "core/rules/features.hpp"
 #include "core/rules/generic_resources.hpp"
 #include "core/rules/host_grants.hpp"
-#include "core/rules/https_label.hpp"
 #include "core/rules/image_reference.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/log_drivers.hpp"
@@ -37,13 +37,12 @@ namespace skep::model {
 namespace {
 
 constexpr std::string_view kReservedPrefix = "skep.";
-// Settings that skep keeps in a service's labels. Other labels with the reserved prefix are
-// rejected, because an error is better than a label that silently does nothing.
+// Settings that skep keeps in a service's labels. Unless a feature has them, other labels with the
+// reserved prefix are rejected, because an error is better than a label that silently does nothing.
 constexpr std::array kKnownReservedLabels = {kProgressDeadlineLabel,
                                              kDrainTimeLabel,
                                              kNodeLossGraceLabel,
                                              kApiLabel,
-                                             kHttpsLabel,
                                              kDeviceLabel,
                                              kPrivilegedLabel,
                                              kPidLabel,
@@ -98,7 +97,7 @@ Status validate_labels(std::string_view field, const Labels& labels, bool reserv
   for (const auto& [key, value] : labels) {
     if (key.empty()) return refuse(field, "a label has an empty name");
     if (!key.starts_with(kReservedPrefix) || key == kOriginalNameLabel) continue;
-    if (std::ranges::count(kKnownReservedLabels, key) == 0) {
+    if (std::ranges::count(kKnownReservedLabels, key) == 0 && !find_feature_label(key)) {
       return refuse(field, "label '" + key +
                                "' is in the reserved range skep. and not known; check its "
                                "spelling, or use another prefix");
@@ -434,7 +433,10 @@ Result<Nanoseconds> drain_time(const Labels& service_labels) {
   SKEP_TRY_ASSIGN(const auto time, duration_label(service_labels, kDrainTimeLabel));
   if (time) return *time;
   if (traefik_routes_to_tasks(service_labels)) return kDrainBehindTraefik;
-  return service_labels.contains(std::string(kHttpsLabel)) ? kDrainBehindProxy : kDrainDefault;
+  Nanoseconds longest = kDrainDefault;
+  for (const FeatureLabel* label : feature_labels_in(service_labels))
+    longest = std::max(longest, label->drain_time);
+  return longest;
 }
 
 Status validate_backup_label(const Labels& labels) {
@@ -449,7 +451,6 @@ Result<LabelSettings> parse_label_settings(const ServiceSpec& spec) {
   LabelSettings settings;
   SKEP_TRY_ASSIGN(settings.progress_deadline, progress_deadline(spec.labels));
   SKEP_TRY_ASSIGN(settings.drain_time, drain_time(spec.labels));
-  SKEP_TRY_ASSIGN(settings.https, parse_https_label(spec));
   SKEP_TRY_ASSIGN(settings.node_loss_grace, duration_label(spec.labels, kNodeLossGraceLabel));
   SKEP_TRY_ASSIGN(settings.volume_policy, parse_volume_policy(spec));
   SKEP_TRY_ASSIGN(settings.dependencies, parse_dependencies(spec.labels));
@@ -557,6 +558,9 @@ Status validate_service_spec(const ServiceSpec& spec) {
   if (stack_name(spec.labels).size() > 255)  // the name is sent to the nodes once for each network
     return refuse("Labels", "a stack's name must be at most 255 bytes");
   SKEP_TRY(parse_label_settings(spec));
+  for (const FeatureLabel* label : feature_labels_in(spec.labels)) {
+    if (label->validate) SKEP_TRY(label->validate(spec));
+  }
   SKEP_TRY(validate_allowed_clients(spec.labels, spec.task));
   for (const auto& [name, one, other] : kChoiceLabels) {
     const auto label = spec.labels.find(std::string(name));

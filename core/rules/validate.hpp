@@ -62,7 +62,7 @@ Result<LabelSettings> parse_label_settings(const ServiceSpec& spec);
 bool traefik_routes_to_tasks(const Labels& service_labels);
 // Parses the label skep.drain-time (such as "2s"), the time that a task gets to finish its requests
 // before it is stopped. The default is longer if the labels make Traefik route straight to the
-// tasks. Errors: invalid, unless the value is a non-negative duration.
+// tasks, or if a feature's label needs that. Errors: invalid, unless the value is a non-negative duration.
 Result<Nanoseconds> drain_time(const Labels& service_labels);
 
 // Validates a network's spec, but doesn't check that the driver it names exists.

@@ -9,9 +9,9 @@
 #include "core/backup/backups.hpp"
 #include "core/base/text.hpp"
 #include "core/base/time_text.hpp"
-#include "core/https/names.hpp"
 #include "core/identity/expiry.hpp"
 #include "core/model/limits.hpp"
+#include "core/rules/features.hpp"
 #include "core/scheduler/groups.hpp"
 #include "core/status/services.hpp"
 
@@ -64,7 +64,7 @@ class Assessment {
                          {Check::services, services()}, {Check::updates, updates()},
                          {Check::volumes, volumes()},   {Check::certificates, certificates()},
                          {Check::disks, disks()},       {Check::networks, networks()}};
-    if (std::string sites = https_names(); !sites.empty()) report_.summaries[Check::https] = sites;
+    features();
     if (std::string saved = backups(); !saved.empty()) report_.summaries[Check::backups] = saved;
     if (asks_only_managers(view_)) {
       for (const Check check : {Check::disks, Check::networks})
@@ -259,32 +259,19 @@ class Assessment {
                  : "not known";
   }
 
-  // Lists the names whose certificates end first. Empty if no service has a name.
-  std::string https_names() {
-    constexpr size_t kNamesShownMax = 5;
-    std::vector<https::NameState> names = https::name_states(view_, facts_.now);
-    std::ranges::stable_sort(names, {}, &https::NameState::expires_at);
-    std::string text;
-    size_t count = 0;
-    for (const https::NameState& one : names) {
-      if (one.routes.empty()) continue;
-      const std::string day = model::split(model::time_text(one.expires_at), 'T')[0];
-      if (++count <= kNamesShownMax)
-        model::append_item(text, ", ", one.name + (one.expires_at ? " until " + day : " pending"));
-      const bool expired = one.state == "expired";
-      if (one.problem.empty() && !expired) continue;
-      const model::Service& service = *one.routes.back().service;
-      const std::string what = expired          ? " has an expired certificate"
-                               : one.expires_at ? " needs attention"
-                                                : " has no certificate";
-      report_.problems.push_back({expired ? Level::critical : Level::warning,
-                                  Check::https,
-                                  {"service", service.id.str(), service.name},
-                                  one.name + what,
-                                  one.problem});
+  void features() {
+    auto number = static_cast<uint8_t>(Check::first_feature);
+    for (const model::FeatureRules* feature : model::feature_rules()) {
+      const Check check{number++};
+      if (!feature->assess) continue;
+      std::vector<Problem> problems;
+      const std::string summary = feature->assess(view_, facts_.now, problems);
+      if (!summary.empty()) report_.summaries[check] = summary;
+      for (Problem& problem : problems) {
+        problem.check = check;
+        report_.problems.push_back(std::move(problem));
+      }
     }
-    return count > kNamesShownMax ? fmt::format("{} and {} more", text, count - kNamesShownMax)
-                                  : text;
   }
 
   // Empty if backups are off and there are no volumes.
@@ -373,6 +360,16 @@ class Assessment {
 };
 
 }  // namespace
+
+std::string_view check_name(Check check) {
+  constexpr std::string_view kNames[] = {"quorum",  "nodes",        "services", "updates",
+                                         "volumes", "certificates", "disks",    "networks"};
+  static_assert(std::size(kNames) == static_cast<size_t>(Check::first_feature));
+  const auto index = static_cast<size_t>(check);
+  if (check == Check::backups) return "backups";
+  return index < std::size(kNames) ? kNames[index]
+                                   : model::feature_rules().at(index - std::size(kNames))->name;
+}
 
 bool asks_only_managers(const store::View& view) {
   return view.totals().nodes > model::kNodesAskedMax;

@@ -20,6 +20,7 @@ namespace skep::status {
 enum class Level : uint8_t { ok, warning, critical };
 inline constexpr std::array<std::string_view, 3> kLevelNames = {"ok", "warning", "critical"};
 
+// The checks, in the order in which they are shown.
 enum class Check : uint8_t {
   quorum,
   nodes,
@@ -29,12 +30,11 @@ enum class Check : uint8_t {
   certificates,
   disks,
   networks,
-  https,   // has a summary only while a service has the label skep.https
-  backups  // has a summary only if they are set up, or if the cluster has volumes
+  first_feature,       // model::feature_rules() have this and the following numbers
+  backups = UINT8_MAX  // has a summary only if they are set up, or if the cluster has volumes
 };
-inline constexpr std::array<std::string_view, 10> kCheckNames = {
-    "quorum",       "nodes", "services", "updates", "volumes",
-    "certificates", "disks", "networks", "https",   "backups"};
+// The check's name in `skep status`, such as "quorum".
+std::string_view check_name(Check check);
 
 // What a problem is about.
 struct Subject {

@@ -5,6 +5,7 @@
 
 #include "core/base/text.hpp"
 #include "core/rules/constraint.hpp"
+#include "core/rules/features.hpp"
 #include "core/rules/network_attachments.hpp"
 #include "core/rules/networks.hpp"
 #include "core/rules/ties.hpp"
@@ -20,8 +21,12 @@ std::string stack_tag(std::string_view stack) {
   return "stack " + std::string(stack);
 }
 
-std::string https_host_tag(std::string_view host) {
-  return "https " + std::string(host);
+std::string label_tag(std::string_view label) {
+  return "label " + std::string(label);
+}
+
+std::string certificate_tag(std::string_view host) {
+  return "certificate " + std::string(host);
 }
 
 std::string port_tag(model::Port port) {
@@ -69,9 +74,8 @@ Tags tags_of(const View& view, const model::Service& service) {
   for (const model::PortConfig& port : service.ports) tags.push_back(port_tag(port.on_node()));
   const Row<model::ServiceSpec> spec = view.spec_of(service);
   if (!spec) return tags;
-  if (!spec->settings.https.empty()) tags.emplace_back(kHttpsTag);
-  for (const model::HttpsRoute& route : spec->settings.https)
-    tags.push_back(https_host_tag(route.host));
+  for (const model::FeatureLabel* label : model::feature_labels_in(spec->labels))
+    tags.push_back(label_tag(label->name));
   for (const model::PortConfig& port : spec->task.host_ports)
     tags.push_back(port.published ? port_tag(port.on_node()) : std::string(kNodeChoosesPortTag));
   for (const model::NetworkAttachment& network : spec->task.networks) {
@@ -124,7 +128,7 @@ Tags tags_of(const View&, const model::StackRevision& revision) {
 
 Tags tags_of(const View&, const model::Certificate& certificate) {
   Tags tags;
-  for (const std::string& host : certificate.hosts) tags.push_back(https_host_tag(host));
+  for (const std::string& host : certificate.hosts) tags.push_back(certificate_tag(host));
   return tags;
 }
 

@@ -26,8 +26,6 @@ inline constexpr std::string_view kManagerTag = "manager";
 // The index key for finding the nodes which report that one of their tunnels for overlay traffic
 // reaches no other node.
 inline constexpr std::string_view kCutOffTag = "cut off";
-// The services that have the label skep.https.
-inline constexpr std::string_view kHttpsTag = "https";
 // The ingress network.
 inline constexpr std::string_view kIngressTag = "ingress";
 // The index key for finding the services that have a host-mode port whose number is left for each
@@ -36,8 +34,10 @@ inline constexpr std::string_view kNodeChoosesPortTag = "node chooses port";
 // Returns the index key for finding objects by name, ignoring case. A node is indexed under both
 // its name and its host name.
 std::string name_tag(std::string_view name);
-// Returns the index key for finding the services and the certificates that have this HTTPS name.
-std::string https_host_tag(std::string_view host);
+// Returns the index key for finding the services that have this label of a feature.
+std::string label_tag(std::string_view label);
+// Returns the index key for finding the certificates that list this name or wildcard.
+std::string certificate_tag(std::string_view host);
 // Returns the index key for finding a stack's services and its stored revisions.
 std::string stack_tag(std::string_view stack);
 // Returns the index key for finding the services that publish this port, in ingress or host mode.

@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "core/rules/constraint.hpp"
+#include "core/rules/features.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/scheduler/tunnels.hpp"
 
@@ -30,6 +31,14 @@ TaskSpec without_constraints_and_credentials(TaskSpec task) {
   // compares equal to one without a placement.
   if (task.placement == model::Placement{}) task.placement.reset();
   return task;
+}
+
+// The labels of `spec` that belong to features.
+model::Labels feature_settings(const model::ServiceSpec& spec) {
+  model::Labels settings;
+  for (const model::FeatureLabel* label : model::feature_labels_in(spec.labels))
+    settings.insert(*spec.labels.find(std::string(label->name)));
+  return settings;
 }
 
 bool meets_constraints(const store::View& view, const model::Task& task, const TaskSpec& spec) {
@@ -70,7 +79,7 @@ Match::Difference Match::difference(uint64_t spec_version) {
   const store::Row<model::ServiceSpec> spec = view_.spec({service_.id, spec_version});
   if (!spec) return known->second;
   if (spec->task == present_->task && spec->settings.drain_time == present_->settings.drain_time &&
-      spec->settings.https == present_->settings.https &&
+      feature_settings(*spec) == feature_settings(*present_) &&
       spec->endpoint.value_or(model::EndpointSpec()).ports ==
           present_->endpoint.value_or(model::EndpointSpec()).ports) {
     known->second = Difference::none;

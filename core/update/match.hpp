@@ -4,7 +4,7 @@
 // replaces nothing. A running task adopts the new spec in place if only these have changed:
 //  - placement constraints, if its node still meets them;
 //  - registry credentials, if the image is already pulled;
-//  - the drain time and the label skep.https, which its node reads from the task's own spec;
+//  - the drain time and the features' labels, which its node reads from the task's own spec;
 //  - configs, secrets and networks, if the task reloads (TaskSpec::reload_signal);
 //  - ingress ports, if its node has a balancer. The task must adopt them because, during a later
 //    update, its own spec says on which ports it serves (core/endpoints/entries.hpp).

@@ -7,7 +7,7 @@
 #include "core/allocator/capacity.hpp"
 #include "core/allocator/networks.hpp"
 #include "core/allocator/ports.hpp"
-#include "core/https/routes.hpp"
+#include "core/rules/features.hpp"
 #include "core/rules/networks.hpp"
 #include "core/store/files.hpp"
 
@@ -34,7 +34,7 @@ Status roll_back(store::Draft& draft, const model::Service& service, Afterwards 
   }
   SKEP_TRY(allocator::check_fixed_addresses(draft, *previous));
   SKEP_TRY(allocator::check_capacity(draft, draft.spec_of(service).get(), *previous));
-  SKEP_TRY(https::check_routes(draft, *previous));
+  SKEP_TRY(model::features_admit(draft, *previous));
   model::Service changed = service;
   SKEP_TRY_ASSIGN(changed.ports, allocator::allocate_ports(draft, service.id, *previous));
   changed.spec_version = service.spec_version + 1;

@@ -40,7 +40,7 @@ struct AgentOptions {
   std::string read_api_socket;  // the API socket for containers with the label skep.api=read
   std::string local_volumes;
   std::string archive_program;      // the path of skep-archive; empty: no restores
-  std::string proxy_image_file;     // the archive with model::kShippedProxyImage
+  model::Labels shipped_images;     // the archive of each ShippedImage, by the image's full name
   std::vector<std::string> grants;  // those of model::kHostGrants that tasks may use
   // The ranges for the subnets of user-defined bridges.
   std::vector<model::Cidr> bridge_pools = model::default_bridge_pools();

@@ -17,13 +17,13 @@ skep_library(skep_api
     page/page.cpp page/routes.cpp remote/forwarding.cpp remote/node_client.cpp server/connection.cpp server/routing.cpp
     server/server.cpp server/tcp_listener.cpp server/tls_listener.cpp skep/compose.cpp skep/stored_images.cpp skep/net.cpp
     skep/net_trace.cpp skep/plugins.cpp skep/rollouts.cpp skep/service_stats.cpp skep/snapshots.cpp skep/stacks.cpp
-    skep/backups.cpp skep/restores.cpp skep/https.cpp skep/placement_groups.cpp
+    skep/backups.cpp skep/restores.cpp skep/placement_groups.cpp
     skep/users.cpp skep/volume_copies.cpp skep/volume_leases.cpp socket/api_socket.cpp status/cluster_snapshot.cpp
     status/watch.cpp usage/container_usage.cpp usage/process_table.cpp usage/usage_history.cpp
     views/container_view.cpp views/image_view.cpp views/task_views.cpp
   LINK skep_transport skep_netcheck skep_drivers skep_rpc skep_store skep_model Threads::Threads
   PRIVATE_LINK skep_agent skep_compose skep_planner skep_status skep_update skep_dns_names skep_storage skep_docker_json nlohmann_json::nlohmann_json
-    ${SKEP_RE2} skep_page_files skep_async skep_base)
+    ${SKEP_RE2} skep_page_files skep_async skep_base skep_no_daemon_features)
 
 add_executable(skep-socket socket/keeper.cpp)
 target_link_libraries(skep-socket PRIVATE skep_base)

@@ -20,7 +20,6 @@
 #include "daemon/manager/dispatch/dispatcher.hpp"
 #include "daemon/manager/dispatch/tunnels.hpp"
 #include "daemon/manager/group_handlers.hpp"
-#include "daemon/manager/https/site_certificates.hpp"
 #include "daemon/manager/trust.hpp"
 #include "daemon/manager/writes/leader_client.hpp"
 #include "daemon/storage/sqlite_log_store.hpp"
@@ -272,7 +271,10 @@ void Manager::build_components(asio::io_context& loop) {
                                        local.id);
   group_ =
       std::make_unique<GroupHandlers>(*queue_, *roster_, *peers_, *leader_, *dispatcher_, alive_);
-  sites_ = std::make_unique<SiteCertificates>(loop, *queue_, *leader_, ids_, alive_);
+  for (const DaemonFeature* feature : daemon_features()) {
+    if (feature->start_on_manager)
+      features_.push_back(feature->start_on_manager({loop, *queue_, *leader_, ids_, alive_}));
+  }
   add_routes(*server_, *authority_, *dispatcher_, *group_, *tunnels_, alive_);
   if (options_.more_routes) options_.more_routes(*server_);
 }
@@ -288,7 +290,7 @@ void Manager::stop() {
   readiness_.notify();
   if (dispatcher_) dispatcher_->stop("the manager is stopping");
   if (tunnels_) tunnels_->cut(model::NodeId(), "this manager is stopping");
-  if (sites_) sites_->stop();
+  for (const auto& work : features_) work->stop();
   if (members_) members_->stop();
   if (queue_) queue_->stop();
   peers_->stop();

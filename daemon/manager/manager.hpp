@@ -13,7 +13,7 @@
 //   NodeLimits             how often each node may call those two
 //   Tunnels                connections to the nodes' Engine APIs
 //   GroupHandlers          calls from other managers
-//   SiteCertificates       orders and renews the certificates for HTTPS
+//   ManagerWork            what the features run on a manager
 //
 // Everything runs on the daemon's loop.
 // SPDX-License-Identifier: Apache-2.0
@@ -27,6 +27,7 @@
 
 #include "daemon/base/async/signal.hpp"
 #include "daemon/base/random_ids.hpp"
+#include "daemon/features.hpp"
 #include "daemon/manager/control.hpp"
 #include "daemon/manager/dispatch/node_limits.hpp"
 #include "daemon/manager/writes/queue.hpp"
@@ -42,7 +43,6 @@ class LeaderClient;
 class Members;
 class Peers;
 class Roster;
-class SiteCertificates;
 class Tunnels;
 
 struct ManagerOptions {
@@ -177,7 +177,7 @@ class Manager {
   std::unique_ptr<CertificateAuthority> authority_;
   std::unique_ptr<Tunnels> tunnels_;
   std::unique_ptr<GroupHandlers> group_;
-  std::unique_ptr<SiteCertificates> sites_;
+  std::vector<std::unique_ptr<ManagerWork>> features_;
   Queue::Request founding_;
   std::unique_ptr<transport::RpcServer> server_;
   async::Signal readiness_;  // wakes ready()

@@ -16,6 +16,7 @@
 #include "core/base/text.hpp"
 #include "core/rules/generic_resources.hpp"
 #include "core/rules/host_grants.hpp"
+#include "core/rules/image_reference.hpp"
 #include "core/rules/log_drivers.hpp"
 #include "core/rules/mounts.hpp"
 #include "core/rules/networks.hpp"
@@ -27,6 +28,7 @@
 #include "daemon/base/log.hpp"
 #include "daemon/drivers/docker_plugins.hpp"
 #include "daemon/drivers/plugin_log.hpp"
+#include "daemon/features.hpp"
 #include "daemon/membership/plugin_configs.hpp"
 #include "daemon/membership/spare_file.hpp"
 #include "sdk/os/files.hpp"
@@ -227,7 +229,11 @@ asio::awaitable<Status> TaskHost::start_agent() {
   options.read_api_socket = config_.read_api_socket();
   std::string local_name(model::kLocalVolumePlugin);
   options.archive_program = program_among_plugins("skep-archive");
-  options.proxy_image_file = program_among_plugins("proxy-image.tar.gz");
+  for (const DaemonFeature* feature : daemon_features()) {
+    for (const ShippedImage& image : feature->images)
+      options.shipped_images[model::full_image_name(image.name)] =
+          program_among_plugins(image.file);
+  }
   options.bridge_pools = config_.bridge_pools;
   options.grants = config_.services_may_use;
   options.clock = base::wall_now;

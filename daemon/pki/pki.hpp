@@ -13,7 +13,7 @@
 // certificate's PEM is a chain: the node's certificate, then the new root cross-signed by the old
 // one. Peers that know only the old root need that chain.
 //
-// All text is PEM, and the time is passed in. Only the .cpp includes OpenSSL. Functions block for a
+// All text is PEM, and the time is passed in. No header but x509.hpp includes OpenSSL. Functions block for a
 // fraction of a millisecond, touch no files and may be called from any thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -28,7 +28,6 @@
 #include "core/base/time.hpp"
 #include "core/identity/renewal.hpp"
 #include "core/identity/token.hpp"
-#include "core/model/certificate.hpp"
 #include "core/model/objects.hpp"
 
 struct x509_st;  // OpenSSL's X509
@@ -99,20 +98,6 @@ Result<NodeCredentials> make_credentials(const KeyAndCertificate& root,
 Result<KeyAndCertificate> make_api_certificate(const KeyAndCertificate& root,
                                                const std::string& name,
                                                const std::vector<std::string>& hosts);
-
-// Generates the key of an ACME account, and the private CA for sites.
-Result<model::HttpsKeys> make_https_keys();
-
-// Returns a certificate of the private CA for `host`, followed by its new key. It lasts 90 days.
-Result<std::string> sign_site(const model::HttpsKeys& keys, const std::string& host,
-                              model::WallTime now);
-
-// Makes the request that stores a site's chain and key, both of which `pem` must hold. Errors:
-// invalid if they don't match, or are too weak for the proxy to load; too_large over 16 KiB.
-Result<model::HttpsChange> read_site(std::string_view pem, std::string issuer);
-
-// Returns the certificates in `pem`, without any key or other text. Errors: invalid if it has none.
-Result<std::string> only_certificates(std::string_view pem);
 
 // Validates a root supplied by an administrator. It must be self-signed, be valid for at least a
 // year from `now`, allow intermediate CAs and match the key, which must be EC or RSA. Errors

@@ -16,8 +16,8 @@
 
 #include "core/base/text.hpp"
 #include "core/base/units.hpp"
-#include "core/https/certificates.hpp"
-#include "core/https/names.hpp"
+#include "features/https/rules/certificates.hpp"
+#include "features/https/rules/names.hpp"
 #include "tests/unit/planner/world.hpp"
 
 namespace skep::script {

@@ -27,7 +27,7 @@ inline std::string show_status(test::World& world, std::istream& words) {
   const status::Report report = status::assess(world.store(), facts);
   std::string text;
   for (const auto& [check, summary] : report.summaries) {
-    if (!named.contains(status::kCheckNames[static_cast<size_t>(check)])) continue;
+    if (!named.contains(status::check_name(check))) continue;
     text += summary + "\n";
     for (const status::Problem& one : report.problems) {
       if (one.check != check) continue;

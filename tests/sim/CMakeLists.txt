@@ -12,7 +12,7 @@ target_link_libraries(skep_sim PRIVATE skep_sim_parts)
 skep_warnings(skep_sim)
 
 # The planner with pretended nodes, which unit tests and transcripts use too.
-skep_library(planner_world SOURCES ../unit/planner/world.cpp LINK skep_planner)
+skep_library(planner_world SOURCES ../unit/planner/world.cpp LINK skep_planner skep_test_features)
 add_executable(skep_sim_updates updates.cpp)
 target_link_libraries(skep_sim_updates PRIVATE planner_world)
 skep_warnings(skep_sim_updates)

@@ -53,7 +53,7 @@ def command_section(command, level="##"):
         yield f"Usage: `{command.usage}`"
         for names, _ in command.rows("aliases"):
             yield "Aliases: " + ", ".join(f"`{name}`" for name in names.split(", ")[1:])
-        assert command.examples, f"give `{command.usage}` an example in cli/commands/examples.cpp"
+        assert command.examples, f"give `{command.usage}` an example in cli/commands/examples.cpp, or in its feature"
         yield code("sh", command.examples)
     if options := [(f"`{name}`", about) for name, about in command.options if "--help" not in name]:
         yield table(["Option", "Description"], options)
@@ -110,7 +110,7 @@ LABEL_KINDS = {
 
 
 def labels():
-    texts = (path.read_text() for folder in ("core", "compose", "daemon", "cli") for path in (ROOT / folder).rglob("*.?pp"))
+    texts = (path.read_text() for folder in ("core", "compose", "daemon", "cli", "features") for path in (ROOT / folder).rglob("*.?pp"))
     constants = re.findall(r'^((?:// .*\n)*).* k\w+(?:Label|Option)(?:\[\])? =\s+"(skep\.[\w.-]+)";',
                            "".join(text for text in texts if '"skep.' in text), re.M)
     sections = {kind: [f"## {heading}"] for kind, (heading, _) in LABEL_KINDS.items()}
@@ -171,9 +171,9 @@ def compose_keys():
 
 # ---- metrics
 
-# The functions add_NAME_metrics() of families.cpp, under their headings.
+# The functions add_NAME_metrics() of families.cpp and of the features, under their headings.
 METRIC_SECTIONS = {"Every node": "daemon health driver traffic", "Every manager": "manager",
-                   "Only the leader": "member service cluster backup", "Containers": "usage"}
+                   "Only the leader": "member service cluster FEATURES backup", "Containers": "usage"}
 
 
 def metric_rows(function):
@@ -188,8 +188,13 @@ def metric_rows(function):
 
 
 def metrics():
-    functions = dict(re.findall(r"^void add_(\w+)_metrics(.*?)^\}", source("daemon/api/metrics/families.cpp"), re.M | re.S))
+    def functions_in(*paths):
+        return dict(re.findall(r"^void add_(\w+)_metrics(.*?)^\}", "".join(map(source, paths)), re.M | re.S))
+
+    of_features = functions_in(*sorted(ROOT.glob("features/*/daemon/*.cpp")))
+    functions = functions_in("daemon/api/metrics/families.cpp") | of_features
     for heading, names in METRIC_SECTIONS.items():
+        names = names.replace("FEATURES", " ".join(of_features))
         yield f"## {heading}"
         yield table(["Metric", "Meaning, type and labels"], [row for name in names.split() for row in metric_rows(functions.pop(name))])
     for name, function in functions.items():

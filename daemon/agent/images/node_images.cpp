@@ -69,7 +69,7 @@ NodeImages::NodeImages(drivers::RuntimeDriver& runtime, NodeEvents& events,
       content_(runtime.plugin(), options.fifo_folder()),
       events_(events),
       disk_(disk),
-      proxy_image_file_(options.proxy_image_file),
+      shipped_images_(options.shipped_images),
       from_managers_(options.pull_from_managers) {
   subscription_ = events_.subscribe([this, &background](const NodeEvent& event) {
     if (event.type == "image") background.start(recount());
@@ -151,9 +151,9 @@ asio::awaitable<Result<Image>> NodeImages::look_up(std::string reference) {
   co_return no_such_image(reference);
 }
 
-asio::awaitable<Result<Image>> NodeImages::load_proxy_image() {
-  const auto archive = std::make_shared<std::optional<std::string>>();  // under 10 MB
-  std::function<Status()> read = [archive, path = proxy_image_file_]() -> Status {
+asio::awaitable<Result<Image>> NodeImages::load_shipped(std::string name, std::string path) {
+  const auto archive = std::make_shared<std::optional<std::string>>();
+  std::function<Status()> read = [archive, path]() -> Status {
     SKEP_TRY_ASSIGN(*archive, or_error(ErrorKind::precondition, os::read_file(path)));
     return {};
   };
@@ -162,7 +162,6 @@ asio::awaitable<Result<Image>> NodeImages::load_proxy_image() {
     co_return std::exchange(*archive, std::nullopt);
   };
   SKEP_CO_TRY(co_await content_.load(std::move(source), drivers::Keep::yes));
-  const std::string name = model::kShippedProxyImage;
   publish("load", name);
   co_return co_await find(name);
 }
@@ -172,8 +171,8 @@ asio::awaitable<Result<Image>> NodeImages::pull(std::string reference,
                                                 std::function<void(const PullProgress&)> progress) {
   SKEP_CO_TRY_ASSIGN(const model::ImageReference name, model::parse_image_reference(reference));
   const std::string full = name.full();
-  if (full == model::full_image_name(model::kShippedProxyImage))
-    co_return co_await load_proxy_image();
+  if (shipped_images_.contains(full))
+    co_return co_await load_shipped(name.familiar(), shipped_images_.at(full));
   StoredByManagers stored = StoredByManagers::no;
   if (from_managers_) {
     SKEP_CO_TRY_ASSIGN(stored, co_await from_managers_(name, progress));

@@ -52,13 +52,13 @@ class NodeImages final : public Images {
  private:
   asio::awaitable<Result<Image>> by_id(std::string reference);
   asio::awaitable<Result<Image>> look_up(std::string reference);
-  asio::awaitable<Result<Image>> load_proxy_image();
+  asio::awaitable<Result<Image>> load_shipped(std::string name, std::string path);
 
   drivers::RuntimeDriver& runtime_;
   drivers::ContentDriver content_;
   NodeEvents& events_;
   async::BlockingWork& disk_;
-  std::string proxy_image_file_;
+  model::Labels shipped_images_;    // see AgentOptions
   PullFromManagers from_managers_;  // tried before a registry; may be empty
   uint64_t subscription_ = 0;
   size_t count_ = 0;

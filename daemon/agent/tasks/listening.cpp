@@ -8,7 +8,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "core/rules/https_label.hpp"
+#include "core/base/text.hpp"
+#include "core/rules/features.hpp"
 #include "daemon/agent/tasks/task_controller.hpp"
 #include "daemon/base/clock.hpp"
 #include "sdk/os/backoff.hpp"
@@ -24,19 +25,26 @@ constexpr std::chrono::milliseconds kListenPauseMax{200};
 // How often a running task that doesn't listen is checked again.
 constexpr std::chrono::milliseconds kNotListeningPause{3000};
 
-// The container's ports to which the HTTPS proxy leads.
-std::set<model::Port> site_ports(const AssignedTask& assigned) {
+// The container's ports that features require (FeatureLabel::required_ports).
+struct RequiredPorts {
   std::set<model::Port> ports;
-  if (const auto routes = model::parse_https_routes(assigned.service_labels)) {
-    for (const model::HttpsRoute& route : *routes)
-      ports.insert({route.port, model::PortProtocol::tcp});
+  std::string labels;  // the names of the labels that require them, for a message
+};
+
+RequiredPorts required_ports(const AssignedTask& assigned) {
+  RequiredPorts required;
+  for (const model::FeatureLabel* label : model::feature_labels_in(assigned.service_labels)) {
+    if (!label->required_ports) continue;
+    model::append_item(required.labels, " or ", label->name);
+    for (const uint16_t number : label->required_ports(assigned.service_labels))
+      required.ports.insert({number, model::PortProtocol::tcp});
   }
-  return ports;
+  return required;
 }
 
-// The container's ports to which the task's published TCP ports and the HTTPS proxy lead.
+// The required ports, and those in the container to which the task's published TCP ports lead.
 std::set<model::Port> tcp_targets(NodeContext& node, const AssignedTask& assigned) {
-  std::set<model::Port> targets = site_ports(assigned);
+  std::set<model::Port> targets = required_ports(assigned).ports;
   std::vector<model::PortConfig> ports = node.networks.cluster.ports_of(assigned.task);
   std::ranges::copy(assigned.spec->host_ports, std::back_inserter(ports));
   for (const model::PortConfig& port : ports) {
@@ -82,11 +90,13 @@ asio::awaitable<Result<Listens>> listens_on_ports(NodeContext& node, const Assig
 asio::awaitable<Result<std::optional<model::TaskCondition>>> ports_condition(
     NodeContext& node, const AssignedTask& assigned, bool was_warned) {
   const SandboxId sandbox{assigned.task.id.bits};
-  const std::set<model::Port> wanted = site_ports(assigned);
+  const RequiredPorts required = required_ports(assigned);
+  const std::set<model::Port>& wanted = required.ports;
   model::TaskCondition found;
   if (!wanted.empty()) {
     SKEP_CO_TRY_ASSIGN(const auto open, co_await node.sandboxes.listening(sandbox, wanted));
-    found = {ConditionKind::required_ports_closed, "doesn't listen on its port for skep.https:"};
+    found = {ConditionKind::required_ports_closed,
+             "doesn't listen on its port for " + required.labels + ":"};
     for (const model::Port port : wanted) {
       if (open.contains(port)) continue;
       found.ports.push_back(port.number);

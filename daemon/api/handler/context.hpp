@@ -129,7 +129,6 @@ extern const Routes kSnapshotRoutes;
 extern const Routes kRestoreRoutes;
 extern const Routes kPluginRoutes;
 extern const Routes kUserRoutes;
-extern const Routes kHttpsRoutes;
 extern const Routes kBackupRoutes;
 extern const Routes kPageRoutes;
 extern const Routes kStoredImageRoutes;

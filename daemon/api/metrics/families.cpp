@@ -14,13 +14,13 @@
 #include <fstream>
 
 #include "core/backup/backups.hpp"
-#include "core/https/names.hpp"
 #include "core/model/stack.hpp"
 #include "core/status/services.hpp"
 #include "daemon/api/handler/lookup.hpp"
 #include "daemon/api/usage/container_usage.hpp"
 #include "daemon/api/views/container_view.hpp"
 #include "daemon/base/clock.hpp"
+#include "daemon/features.hpp"
 
 namespace skep::api {
 
@@ -121,15 +121,8 @@ void add_cluster_metrics(Exposition& out, const store::View& store) {
     out.add(MetricLabels().with("state", model::task_state_name(state)),
             {{"skep_tasks", count, "Tasks by their last known state, with the history."}});
   }
-  for (const https::NameState& one : https::name_states(store, base::wall_now())) {
-    if (one.routes.empty()) continue;
-    // Labels: name
-    out.add(
-        MetricLabels().with("name", one.name),
-        {{"skep_https_certificate_expiry_timestamp_seconds", one.expires_at.unix_ns / 1'000'000'000,
-          "When the name's certificate expires; 0 if it has none."},
-         {"skep_https_problem", !one.problem.empty(),
-          "1 if `skep https ls` shows a problem for the name."}});
+  for (const DaemonFeature* feature : daemon_features()) {
+    if (feature->add_metrics) feature->add_metrics(out, store);
   }
 }
 

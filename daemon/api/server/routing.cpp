@@ -13,6 +13,7 @@
 #include "daemon/api/remote/forwarding.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/log.hpp"
+#include "daemon/features.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::api {
@@ -245,26 +246,49 @@ Response error_response(const Error& error) {
 }
 
 Dispatcher::Dispatcher() {
-  for (const Routes routes : {kSystemRoutes,       kSwarmRoutes,
-                              kNodeRoutes,         kServiceRoutes,
-                              kTaskRoutes,         kContainerRoutes,
-                              kServiceLogRoutes,   kNodeLogRoutes,
-                              kStatsRoutes,        kServiceStatsRoutes,
-                              kStatusRoutes,       kExecRoutes,
-                              kAttachRoutes,       kArchiveRoutes,
-                              kImageRoutes,        kEventRoutes,
-                              kNetworkRoutes,      kFileRoutes,
-                              kNetRoutes,          kVolumeRoutes,
-                              kSnapshotRoutes,     kPluginRoutes,
-                              kDockerPluginRoutes, kUserRoutes,
-                              kHttpsRoutes,        kStandaloneContainerRoutes,
-                              kStoredImageRoutes,  kImageTransferRoutes,
-                              kDiskUsageRoutes,    kVolumeCopyRoutes,
-                              kVolumeLeaseRoutes,  kPageRoutes,
-                              kMetricsRoutes,      kPlacementGroupRoutes,
-                              kRolloutRoutes,      kStackRoutes,
-                              kComposeRoutes,      kBackupRoutes,
-                              kRestoreRoutes,      kAbsentRoutes}) {
+  std::vector<Routes> lists = {kSystemRoutes,
+                               kSwarmRoutes,
+                               kNodeRoutes,
+                               kServiceRoutes,
+                               kTaskRoutes,
+                               kContainerRoutes,
+                               kServiceLogRoutes,
+                               kNodeLogRoutes,
+                               kStatsRoutes,
+                               kServiceStatsRoutes,
+                               kStatusRoutes,
+                               kExecRoutes,
+                               kAttachRoutes,
+                               kArchiveRoutes,
+                               kImageRoutes,
+                               kEventRoutes,
+                               kNetworkRoutes,
+                               kFileRoutes,
+                               kNetRoutes,
+                               kVolumeRoutes,
+                               kSnapshotRoutes,
+                               kPluginRoutes,
+                               kDockerPluginRoutes,
+                               kUserRoutes,
+                               kStandaloneContainerRoutes,
+                               kStoredImageRoutes,
+                               kImageTransferRoutes,
+                               kDiskUsageRoutes,
+                               kVolumeCopyRoutes,
+                               kVolumeLeaseRoutes,
+                               kPageRoutes,
+                               kMetricsRoutes,
+                               kPlacementGroupRoutes,
+                               kRolloutRoutes,
+                               kStackRoutes,
+                               kComposeRoutes,
+                               kBackupRoutes,
+                               kRestoreRoutes};
+  for (const DaemonFeature* feature : daemon_features()) {
+    if (feature->routes) lists.push_back(*feature->routes);
+  }
+  lists.push_back(kAbsentRoutes);
+  for (const Routes routes : lists) {
     for (const Route& route : routes) {
       SKEP_ASSERT(route.needs >= Role::read, "every route names the role that it needs");
       patterns_.push_back({split(route.pattern), route});

@@ -54,7 +54,7 @@ std::vector<manager::Write> restore_writes(const planner::RestorePlan& plan,
   for (const auto& [id, node] : plan.nodes)
     writes.emplace_back(manager::UpdateNode{id, node.meta.version, node.spec});
   for (const auto& one : plan.users) writes.emplace_back(manager::AddUser{one});
-  for (const auto& one : plan.https) writes.emplace_back(one);
+  for (const auto& one : plan.features) writes.emplace_back(one);
   for (const auto& one : plan.networks) writes.emplace_back(manager::CreateNetwork{one});
   for (const auto& one : plan.configs) writes.emplace_back(manager::CreateFile<model::Config>{one});
   for (const auto& one : plan.secrets) writes.emplace_back(manager::CreateFile<model::Secret>{one});

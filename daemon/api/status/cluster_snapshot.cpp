@@ -26,7 +26,7 @@ std::string_view word_for(Enum value, const Words& words) {
 
 nlohmann::json problem_json(const status::Problem& problem) {
   nlohmann::json json = {{"Level", word_for(problem.level, status::kLevelNames)},
-                         {"Check", word_for(problem.check, status::kCheckNames)},
+                         {"Check", status::check_name(problem.check)},
                          {"Kind", problem.subject.kind},
                          {"What", problem.what}};
   if (!problem.subject.id.empty())
@@ -46,7 +46,7 @@ nlohmann::json status_json(const status::Report& report) {
     json["Problems"].push_back(problem_json(all[at]));
   for (const auto& [check, summary] : report.summaries) {
     json["Checks"].push_back(
-        {{"Name", word_for(check, status::kCheckNames)},
+        {{"Name", status::check_name(check)},
          {"Level", level_at(std::ranges::find(all, check, &status::Problem::check))},
          {"Problems", std::ranges::count(all, check, &status::Problem::check)},
          {"Summary", summary}});

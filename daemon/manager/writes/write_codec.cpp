@@ -60,6 +60,20 @@ void fields(auto& visit, Is<UpdateCluster> auto& value) {
   SKEP_FIELD_AS(trust.cross_signed_by, cross_signed_by);
 }
 
+// Wraps a model::FeatureRequest, so that argument-dependent lookup finds its field list here.
+template <class T>
+struct OfFeature {
+  T& request;
+};
+template <class T>
+OfFeature(T&) -> OfFeature<T>;
+
+template <class T>
+void fields(auto& visit, OfFeature<T> value) {
+  SKEP_FIELD_AS(request.feature, feature);
+  SKEP_FIELD_AS(request.data, data);
+}
+
 void fields(auto& visit, Is<UpdateNode> auto& value) {
   model::Node row;
   fields_in_row(visit, row, SKEP_WIRE(node), std::tie(value.node, value.version, value.spec),
@@ -197,7 +211,7 @@ void fields(auto& visit, Is<Write> auto& value) {
   SKEP_WRITE(ClaimVolume, claim_volume, FromModel{write.claim});
   SKEP_WRITE(model::VolumeChange, change_volume, FromModel{write});
   SKEP_WRITE(model::StackChange, change_stack, FromModel{write});
-  SKEP_WRITE(model::HttpsChange, change_https, FromModel{write});
+  SKEP_WRITE(model::FeatureRequest, feature_request, OfFeature{write});
   SKEP_WRITE(model::Backups, change_backups, FromModel{write});
   SKEP_WRITE(CreateFile<model::Config>, create_config, write);
   SKEP_WRITE(UpdateFile<model::Config>, update_config, write);

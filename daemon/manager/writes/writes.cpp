@@ -7,7 +7,6 @@
 #include <algorithm>
 
 #include "core/backup/backups.hpp"
-#include "core/https/certificates.hpp"
 #include "core/planner/volumes/leases.hpp"
 #include "core/requests/feature_level.hpp"
 #include "core/requests/file_requests.hpp"
@@ -179,8 +178,8 @@ struct Performer {
   Result<std::string> operator()(const RemoveFile<File>& write) {
     return nothing(requests::remove_file<File>(draft, write.id));
   }
-  Result<std::string> operator()(const model::HttpsChange& write) {
-    return nothing(https::apply_change(draft, write, ids, now));
+  Result<std::string> operator()(const model::FeatureRequest& write) {
+    return nothing(model::apply_feature_request(draft, write, ids, now));
   }
   Result<std::string> operator()(const model::Backups& write) {
     return nothing(backup::replace(draft, write));

@@ -4,7 +4,8 @@
 // Each struct stands for one API or node RPC call. The manager that receives the call fills in all
 // that it must determine itself, such as new secrets and addresses. perform() applies the write to
 // a draft and returns the caller's result. To add a write, add a struct here, a message in
-// node_rpc.proto, its fields in write_codec.cpp and a case in perform().
+// node_rpc.proto, its fields in write_codec.cpp and a case in perform(). A feature needs none of
+// that: it sends a model::FeatureRequest.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -19,6 +20,7 @@
 #include "core/requests/image_requests.hpp"
 #include "core/requests/requests.hpp"
 #include "core/requests/user_requests.hpp"
+#include "core/rules/features.hpp"
 #include "core/rules/files.hpp"
 #include "core/store/draft.hpp"
 
@@ -148,7 +150,7 @@ using Write =
     std::variant<UpdateCluster, UpdateNode, RemoveNode, CreateService, UpdateService, RemoveService,
                  AdmitNode, JoinGroup, LeaveGroup, AddUser, RemoveUser, AddImage, RemoveImage,
                  model::VolumeChange, LeaseVolumes, EndVolumeLease, ClaimVolume, model::StackChange,
-                 model::HttpsChange, model::Backups, PromoteCanary, RebalanceService, RunJob,
+                 model::FeatureRequest, model::Backups, PromoteCanary, RebalanceService, RunJob,
                  RollbackService, CreateNetwork, RemoveNetwork SKEP_FILE_KINDS(SKEP_FILE_WRITES)>;
 #undef SKEP_FILE_WRITES
 

@@ -3,7 +3,7 @@ set(SKEP_HEADERS leader)
 find_package(spdlog REQUIRED)
 add_executable(skep_sim_cluster checks.cpp disk.cpp faults.cpp machines.cpp main.cpp node.cpp rpc.cpp service_checks.cpp
   storage.cpp tasks.cpp users.cpp world.cpp)
-target_link_libraries(skep_sim_cluster PRIVATE skep_sim_runner skep_manager skep_session skep_volume_queues spdlog::spdlog)
+target_link_libraries(skep_sim_cluster PRIVATE skep_sim_runner skep_manager skep_test_features skep_session skep_volume_queues spdlog::spdlog)
 skep_warnings(skep_sim_cluster)
 
 # Uses fresh seeds and prints the base. `./dev soak cluster` runs many more.

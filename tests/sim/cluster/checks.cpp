@@ -5,10 +5,10 @@
 
 #include <algorithm>
 
-#include "core/https/routes.hpp"
 #include "core/model/codec/common.hpp"
 #include "core/store/transaction_codec.hpp"
 #include "daemon/transport/node_rpc.pb.h"
+#include "features/https/rules/routes.hpp"
 #include "tests/sim/cluster/names.hpp"
 
 namespace skep::sim::cluster {

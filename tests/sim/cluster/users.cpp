@@ -3,9 +3,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/cluster/users.hpp"
 
-#include "core/https/routes.hpp"
 #include "core/rules/validate.hpp"
 #include "daemon/base/async/spawn.hpp"
+#include "features/https/rules/routes.hpp"
 #include "tests/sim/cluster/names.hpp"
 
 namespace skep::sim::cluster {

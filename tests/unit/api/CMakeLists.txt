@@ -4,5 +4,5 @@ skep_suite(api_tests access_test.cpp api_world.cpp connection_test.cpp constrain
   mounts_test.cpp forwarding_test.cpp detach_keys_test.cpp log_drivers_test.cpp log_merge_test.cpp
   logins_test.cpp usage_test.cpp modes_test.cpp standalone_container_test.cpp query_test.cpp
   refusals_test.cpp networks_test.cpp validate_test.cpp volumes_test.cpp
-  LINK skep_api skep_async skep_storage skep_docker_json skep_codec skep_model
+  LINK skep_api skep_daemon_features skep_async skep_storage skep_docker_json skep_codec skep_model
   TEST unit-api)

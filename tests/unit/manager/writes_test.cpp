@@ -124,7 +124,7 @@ TEST_CASE("every write round-trips through the wire format") {
       ClaimVolume{{.service = "db", .slot = 1, .volume = "data", .hostname = "node2"}},
       model::StackChange{
           "app", 1, "alice", 2, true, {{.name = "net"}}, {config}, {config}, {service}, {"old"}},
-      model::HttpsChange{.kind = model::HttpsChange::Kind::renew, .name = "a.test"},
+      model::FeatureRequest{"feature", "data"},
       model::Backups{.revision = 2, .location = "/backups"},
       PromoteCanary{service_id},
       RebalanceService{service_id},

@@ -2,7 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
-#include "core/https/names.hpp"
+#include "features/https/rules/names.hpp"
 #include "tests/unit/planner/world.hpp"
 
 namespace skep::test {
@@ -129,7 +129,7 @@ TEST_CASE_METHOD(ProxyWorld, "a running task learns a new port, and only its nam
   spec.labels["skep.https"] = "a.test:80,b.test:8080";
   REQUIRE(update(first_site, spec));
   const model::Task task = *tasks(first_site).at(0);
-  CHECK(store().spec_of(task)->settings.https.size() == 2);
+  CHECK(https::routes_in(store().spec_of(task)->labels).size() == 2);
   model::TaskStatus status = task.status;
   status.conditions.set({.kind = model::ConditionKind::required_ports_closed, .ports = {8080}});
   report_status(task, status);

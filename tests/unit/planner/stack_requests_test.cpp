@@ -263,7 +263,7 @@ TEST_CASE_METHOD(StackWorld, "one deploy can swap two HTTPS names, but not give 
   REQUIRE(deploy() == "");
   std::swap(web().labels, db().labels);
   REQUIRE(deploy() == "");
-  CHECK(stored("app_db").settings.https.at(0).host == "www.test");
+  CHECK(stored("app_db").labels.at("skep.https") == "www.test");
   web().labels = db().labels;
   CHECK(deploy().ends_with("already serves www.test"));
   CHECK(roll_back() == "");

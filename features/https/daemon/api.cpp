@@ -1,21 +1,21 @@
-// The endpoints of `skep https`. None of them returns a private key.
-//
-//   GET    /skep/v1/https                          {"Settings", "PrivateCA", "Names": [..]}
-//   POST   /skep/v1/https/settings                 changes the settings that the body names
-//   POST   /skep/v1/https/certificates             imports the body: a chain and its key, in PEM
-//   DELETE /skep/v1/https/certificates/NAME        removes imported certificates
-//   POST   /skep/v1/https/certificates/NAME/renew
+// Each handler that changes something reads its request into one model::HttpsChange.
 // SPDX-License-Identifier: Apache-2.0
+#include "features/https/daemon/api.hpp"
+
 #include <nlohmann/json.hpp>
 
 #include "core/base/time_text.hpp"
-#include "core/https/names.hpp"
-#include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/json_text.hpp"
-#include "daemon/pki/pki.hpp"
+#include "features/https/daemon/site_keys.hpp"
+#include "features/https/rules/names.hpp"
+#include "features/https/rules/requests.hpp"
 #include "sdk/os/json.hpp"
 
-namespace skep::api {
+namespace skep::https {
+
+using api::Answer, api::Context, api::Exchange, api::Fresh, api::Request, api::Response;
+using model::Role;
+
 namespace {
 
 constexpr size_t kHttpsSettingsBytesMax = 16 << 10;  // they are a part of the cluster's row
@@ -36,20 +36,20 @@ std::string https_json(const store::View& view, model::WallTime now) {
                          {"Names", nlohmann::json::array()}};
   each_https_setting(view.cluster()->https,
                      [&](const char* key, const auto& value) { json["Settings"][key] = value; });
-  for (const https::NameState& one : https::name_states(view, now)) {
+  for (const NameState& one : name_states(view, now)) {
     nlohmann::json& row = json["Names"].emplace_back();
     row = {{"Name", one.name},       {"Issuer", one.issuer}, {"State", std::string(one.state)},
            {"Problem", one.problem}, {"ExpiresAt", nullptr}, {"Routes", nlohmann::json::array()}};
     if (one.expires_at) row["ExpiresAt"] = model::time_text(one.expires_at);
-    for (const https::Route& to : one.routes)
+    for (const Route& to : one.routes)
       row["Routes"].push_back(
           {{"Path", to.path}, {"Service", to.service->name}, {"Port", to.port}});
   }
-  return json_text(json);
+  return api::json_text(json);
 }
 
 Answer show_https(Context& context, const Request&, Exchange&) {
-  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
+  SKEP_CO_TRY_ASSIGN(const store::View* store, api::need_store(context));
   co_return Response::json(https_json(*store, context.options.now()));
 }
 
@@ -80,14 +80,14 @@ Result<model::HttpsChange> https_setup(const model::Cluster& cluster, const Requ
   if (is_new && !agrees)
     return fail(ErrorKind::invalid, "an account needs --agree-tos, which accepts the CA's terms");
   if (!settings.directory_ca.empty()) {
-    SKEP_TRY_ASSIGN(settings.directory_ca, pki::only_certificates(settings.directory_ca));
+    SKEP_TRY_ASSIGN(settings.directory_ca, only_certificates(settings.directory_ca));
   }
-  SKEP_TRY_ASSIGN(change.keys, pki::make_https_keys());
+  SKEP_TRY_ASSIGN(change.keys, make_https_keys());
   return change;
 }
 
 Result<model::HttpsChange> https_import(const model::Cluster&, const Request& request) {
-  return pki::read_site(request.body, model::kImportedIssuer);
+  return read_site(request.body, model::kImportedIssuer);
 }
 
 template <model::HttpsChange::Kind kKind>
@@ -98,15 +98,15 @@ Result<model::HttpsChange> https_by_name(const model::Cluster&, const Request& r
 // Writes the change that `kRead` makes of the request.
 template <Result<model::HttpsChange> (*kRead)(const model::Cluster&, const Request&)>
 Answer change_https(Context& context, const Request& request, Exchange&) {
-  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
+  SKEP_CO_TRY_ASSIGN(const store::View* store, api::need_store(context));
   SKEP_CO_TRY_ASSIGN(const model::HttpsChange change, kRead(*store->cluster(), request));
-  SKEP_CO_TRY(co_await context.control.write(change));
+  SKEP_CO_TRY(co_await context.control.write(request_for(change)));
   co_return Response::empty(204);
 }
 
 }  // namespace
 
-const Routes kHttpsRoutes = {
+const api::Routes kApiRoutes = {
     {"GET", "/skep/v1/https", &show_https, Role::read, Fresh::preferred},
     {"POST", "/skep/v1/https/settings", &change_https<https_setup>, Role::admin, Fresh::required},
     {"POST", "/skep/v1/https/certificates", &change_https<https_import>, Role::admin},
@@ -116,4 +116,4 @@ const Routes kHttpsRoutes = {
      &change_https<https_by_name<model::HttpsChange::Kind::renew>>, Role::admin},
 };
 
-}  // namespace skep::api
+}  // namespace skep::https

@@ -14,7 +14,7 @@
 #include "core/model/https_settings.hpp"
 #include "daemon/base/clock.hpp"
 
-namespace skep::manager {
+namespace skep::https {
 
 // The input of one call below. The call fails soon after `deadline`, or after `*stopping` is set.
 struct AcmeJob {
@@ -36,4 +36,4 @@ Status ensure_account(const AcmeJob& job);
 // the CA's or uacme's reason.
 Result<std::string> order_certificate(const AcmeJob& job);
 
-}  // namespace skep::manager
+}  // namespace skep::https

@@ -1,6 +1,6 @@
 // Every wait here is cut into short steps, so that a manager that stops needn't wait for a CA.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/manager/https/acme.hpp"
+#include "features/https/daemon/acme.hpp"
 
 #include <netdb.h>
 #include <poll.h>
@@ -19,7 +19,7 @@
 #include "sdk/os/files.hpp"
 #include "sdk/os/process.hpp"
 
-namespace skep::manager {
+namespace skep::https {
 namespace {
 
 constexpr int kAcmeStepMs = 50;
@@ -224,4 +224,4 @@ Result<std::string> order_certificate(const AcmeJob& job) {
   }
 }
 
-}  // namespace skep::manager
+}  // namespace skep::https

@@ -1,26 +1,21 @@
-// Keeps the HTTPS proxy in step with the routes of the label skep.https.
-//
-// The proxy is a global service that exists only while there is a site to reach. Its settings are
-// configs, its certificates are secrets, and it joins one network of each site. Its tasks reload
-// (TaskSpec::reload_signal), so a change of those closes no connection.
-//
-// Only the fields that are set here are kept in step. An administrator may set others, such as
-// limits or a log driver. The cluster's limits on its size don't apply, since they would stop renewals.
+// Derives the proxy's whole spec from the store whenever a site, a secret or a setting has changed,
+// and writes it only if it differs.
 // SPDX-License-Identifier: Apache-2.0
+#include "features/https/rules/proxy.hpp"
+
 #include <algorithm>
+#include <map>
 #include <set>
 #include <utility>
 
 #include "core/allocator/ports.hpp"
-#include "core/https/haproxy.hpp"
-#include "core/https/routes.hpp"
-#include "core/planner/module.hpp"
 #include "core/requests/requests.hpp"
 #include "core/rules/constraint.hpp"
-#include "core/rules/image_reference.hpp"
 #include "core/rules/networks.hpp"
+#include "features/https/rules/haproxy.hpp"
+#include "features/https/rules/routes.hpp"
 
-namespace skep::planner {
+namespace skep::https {
 namespace {
 
 constexpr const char* kProxyUser = "99";
@@ -32,24 +27,24 @@ model::FileReference proxy_file(const File& file, const std::string& name) {
 }
 
 std::string proxy_config_name(const std::string& file) {
-  return std::string(https::kProxyService) + "-" + file;
+  return std::string(kProxyService) + "-" + file;
 }
 
 // Sets the fields of the proxy's spec that don't depend on the sites.
 void describe_proxy(const model::HttpsSettings& settings, model::ServiceSpec& spec) {
-  spec.name = https::kProxyService;
+  spec.name = kProxyService;
   spec.mode = model::Global();
   spec.labels[std::string(model::kOnDrainLabel)] = "stay";  // managers are often drained
   spec.settings.stays_on_drain = true;
   spec.update = model::UpdateConfig{.order = model::UpdateOrder::start_first};
-  spec.endpoint = model::EndpointSpec{.ports = {{.target = https::kClearPort, .published = 80},
-                                                {.target = https::kTlsPort, .published = 443}}};
+  spec.endpoint = model::EndpointSpec{
+      .ports = {{.target = kClearPort, .published = 80}, {.target = kTlsPort, .published = 443}}};
   spec.task.placement = model::Placement{.constraints = settings.entry_nodes};
   if (settings.entry_nodes.empty()) spec.task.placement->constraints = {"node.role==manager"};
   spec.task.restart = model::RestartPolicy{.delay = std::chrono::seconds(1)};
   spec.task.reload_signal = kHaproxyReloadSignal;
   model::ContainerSpec& container = spec.task.container;
-  container.image = settings.image.empty() ? model::kShippedProxyImage : settings.image;
+  container.image = settings.image.empty() ? kShippedProxyImage : settings.image;
   container.command = {"haproxy", "-W", "-db", "-f", "/run/secrets/haproxy.cfg"};
   container.user = std::string(kProxyUser) + ":" + kProxyUser;
   container.read_only = true;
@@ -69,7 +64,7 @@ void describe_proxy(const model::HttpsSettings& settings, model::ServiceSpec& sp
 // The shipped image changes with skep. So its tasks are replaced, by a change of this label, once
 // all entry nodes have been upgraded.
 void label_with_release(const store::View& view, model::TaskSpec& task) {
-  if (task.container.image != model::kShippedProxyImage) return;
+  if (task.container.image != kShippedProxyImage) return;
   std::set<std::string> versions;
   view.each_node([&](const store::Row<model::Node>& node) {
     if (model::satisfies_constraints(*node, task))
@@ -107,11 +102,12 @@ bool takes_requests(const store::Row<model::Task>& task) {
 struct PortChanges {
   // The running tasks of `route`, each with the port of its own spec, unless that is closed. Empty
   // if all have the route's port, or if there are too many.
-  std::vector<https::Server> tasks_of(const store::View& view, const https::Route& route,
-                                      model::NetworkId network) {
+  std::vector<Server> tasks_of(const store::View& view, const Route& route,
+                               model::NetworkId network) {
     const model::Service& site = *route.service;
     const auto port_in = [&](const store::Row<model::ServiceSpec>& spec) {
-      for (const model::HttpsRoute& own : spec->settings.https) {
+      if (!parsed.contains(spec)) parsed[spec] = routes_in(spec->labels);
+      for (const HttpsRoute& own : parsed[spec]) {
         if (own.host == route.host && own.path == route.path) return own.port;
       }
       return route.port;
@@ -121,7 +117,7 @@ struct PortChanges {
         std::ranges::none_of(view.specs_of(site.id), differs, port_in))
       return {};
     sites.insert(site.id);
-    std::vector<https::Server> tasks;
+    std::vector<Server> tasks;
     bool any_differs = false;
     for (std::optional<model::Slot> slot; (slot = view.next_slot(site.id, slot));) {
       if (--slots_left < 0) return {};
@@ -139,23 +135,24 @@ struct PortChanges {
   }
 
   std::set<model::ServiceId> sites;  // those whose tasks were read
+  std::map<store::Row<model::ServiceSpec>, std::vector<HttpsRoute>> parsed;  // each spec's label
   int slots_left = 2000;  // for all routes; limits the leader's work and the configuration's size
 };
 
 // Sets the proxy's networks and secrets, and returns the sites for its configuration.
-std::vector<https::Site> gather_sites(const store::View& view, model::TaskSpec& proxy,
-                                      PortChanges& port_changes) {
-  std::vector<https::Site> sites;
+std::vector<Site> gather_sites(const store::View& view, model::TaskSpec& proxy,
+                               PortChanges& port_changes) {
+  std::vector<Site> sites;
   std::set<model::NetworkId> networks;
   std::set<model::SecretId> secrets;
   proxy.container.secrets.clear();
-  for (const https::Route& route : https::routes(view)) {
+  for (const Route& route : routes(view)) {
     const model::Service& service = *route.service;
     const model::NetworkAddress virtual_ip = reach_site(view, service, proxy, networks);
     sites.push_back({route, service.name, view.spec_of(service)->settings.drain_time,
                      virtual_ip.address.address});
     sites.back().tasks = port_changes.tasks_of(view, route, virtual_ip.network);
-    const store::Row<model::Secret> secret = https::secret_for(view, route.host);
+    const store::Row<model::Secret> secret = secret_for(view, route.host);
     if (!secret) continue;
     sites.back().certificate = secret->id.str() + ".pem";
     if (secrets.insert(secret->id).second)
@@ -169,55 +166,57 @@ std::vector<https::Site> gather_sites(const store::View& view, model::TaskSpec& 
   return sites;
 }
 
-class HttpsProxy final : public Module {
+class HttpsProxy final : public planner::Module {
  public:
   explicit HttpsProxy(model::IdSource& ids) : ids_(ids) {}
 
   std::string_view name() const override { return "HTTPS proxy"; }
 
-  void on_cluster(const store::View&, const Change<model::Cluster>& change) override {
+  void on_cluster(const store::View&, const planner::Change<model::Cluster>& change) override {
     const auto& [before, after] = change;
     due_ |= before && after &&
             (before->https != after->https || before->https_keys != after->https_keys);
   }
 
-  void on_node(const store::View&, const Change<model::Node>& change) override {
+  void on_node(const store::View&, const planner::Change<model::Node>& change) override {
     const auto& [before, after] = change;
     due_ |= before &&
             (!after || before->description.engine_version != after->description.engine_version);
   }
 
-  void on_service(const store::View& view, const Change<model::Service>& change) override {
+  void on_service(const store::View& view, const planner::Change<model::Service>& change) override {
     const auto& [before, after] = change;
     if (before && after && before->spec_version == after->spec_version &&
         before->virtual_ips == after->virtual_ips)
       return;
     due_ |= watched_.erase(change.row().id) > 0 || lacks_ports_;
-    if (!after ||
-        (view.spec_of(*after)->settings.https.empty() && after->name != https::kProxyService))
+    if (!after || (!view.spec_of(*after)->labels.contains(std::string(kHttpsLabel)) &&
+                   after->name != kProxyService))
       return;
     watched_.insert(after->id);
     due_ = true;
   }
 
-  void on_task(const store::View&, const Change<model::Task>& change) override {
+  void on_task(const store::View&, const planner::Change<model::Task>& change) override {
     due_ |= port_changes_.sites.contains(change.row().service) &&
             (takes_requests(change.before) || takes_requests(change.after));
   }
 
-  void on_network(const store::View&, const Change<model::Network>& change) override {
+  void on_network(const store::View&, const planner::Change<model::Network>& change) override {
     due_ |= change.row().ingress;
   }
-  void on_secret(const store::View&, const Change<model::Secret>&) override { due_ = true; }
+  void on_secret(const store::View&, const planner::Change<model::Secret>&) override {
+    due_ = true;
+  }
 
-  void decide(store::Draft& draft, model::WallTime, Batch&) override {
+  void decide(store::Draft& draft, model::WallTime, planner::Batch&) override {
     if (!std::exchange(due_, false) || !draft.cluster()) return;
     lacks_ports_ = false;
     port_changes_ = {};
-    const store::Row<model::Service> present = draft.service_by_name(https::kProxyService);
+    const store::Row<model::Service> present = draft.service_by_name(kProxyService);
     model::ServiceSpec spec = present ? *draft.spec_of(*present) : model::ServiceSpec();
-    const auto files = https::haproxy_files(gather_sites(draft, spec.task, port_changes_),
-                                            draft.cluster()->https_keys.thumbprint);
+    const auto files = haproxy_files(gather_sites(draft, spec.task, port_changes_),
+                                     draft.cluster()->https_keys.thumbprint);
     if (spec.task.networks.empty()) {
       if (present) draft.erase(present->id);
       for (const auto& file : files) {
@@ -231,7 +230,7 @@ class HttpsProxy final : public Module {
     model::Service service =
         present ? *present : model::Service{.id = {ids_.next()}, .name = spec.name};
     const auto ports = allocator::allocate_ports(draft, service.id, spec);
-    lacks_ports_ = !ports;  // https::proxy_problem() tells the user
+    lacks_ports_ = !ports;  // proxy_problem() tells the user
     if (!ports) return;
     service.ports = *ports;
     spec.task.container.configs.clear();
@@ -267,8 +266,8 @@ class HttpsProxy final : public Module {
 
 }  // namespace
 
-std::unique_ptr<Module> make_https_proxy(model::IdSource& ids) {
+std::unique_ptr<planner::Module> make_proxy_module(model::IdSource& ids) {
   return std::make_unique<HttpsProxy>(ids);
 }
 
-}  // namespace skep::planner
+}  // namespace skep::https

@@ -1,7 +1,7 @@
 // Reads the entries of skep.https from the last to the first, since a port also holds for the names
 // before it.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/rules/https_label.hpp"
+#include "features/https/rules/label.hpp"
 
 #include <algorithm>
 
@@ -11,7 +11,7 @@
 #include "core/rules/modes.hpp"
 #include "core/rules/network_attachments.hpp"
 
-namespace skep::model {
+namespace skep::https {
 namespace {
 
 constexpr size_t kHttpsLabelBytesMax = 4096;
@@ -19,7 +19,7 @@ constexpr size_t kDomainBytesMax = 253, kDomainPartBytesMax = 63;  // RFC 1035
 constexpr size_t kPathPrefixBytesMax = 200;
 
 tl::unexpected<Error> refuse_https(const std::string& why) {
-  return fail(ErrorKind::invalid, "label skep.https: " + printable(why));
+  return fail(ErrorKind::invalid, "label skep.https: " + model::printable(why));
 }
 
 // Parses one entry. `port` is the default.
@@ -33,9 +33,10 @@ Result<HttpsRoute> parse_https_route(std::string entry, uint16_t port) {
         "' can't stand for a whole domain; list each name, as in example.com,www.example.com");
   const size_t slash = std::min(entry.find('/'), entry.size());
   const size_t colon = std::min(entry.find(':'), slash);
-  HttpsRoute route{lower_case(entry.substr(0, colon)), entry.substr(slash), port};
+  HttpsRoute route{model::lower_case(entry.substr(0, colon)), entry.substr(slash), port};
   if (colon < slash)
-    route.port = parse_number<uint16_t>(entry.substr(colon + 1, slash - colon - 1)).value_or(0);
+    route.port =
+        model::parse_number<uint16_t>(entry.substr(colon + 1, slash - colon - 1)).value_or(0);
   if (route.path.ends_with('/')) route.path.pop_back();
   if (!is_domain_name(route.host) || route.host.find('.') == std::string::npos)
     return refuse_https("'" + entry + "' doesn't begin with a host name, as example.com:8000 does");
@@ -43,7 +44,7 @@ Result<HttpsRoute> parse_https_route(std::string entry, uint16_t port) {
   const auto has = [&](const char* part) {
     return (route.path + "/").find(part) != std::string::npos;
   };
-  if (!is_alphanumeric(route.path, "/-._~") || route.path.size() > kPathPrefixBytesMax ||
+  if (!model::is_alphanumeric(route.path, "/-._~") || route.path.size() > kPathPrefixBytesMax ||
       has("//") || has("/./") || has("/../")) {
     return refuse_https("'" + entry +
                         "' must end in a plain path of up to 200 letters, digits and -._~, as "
@@ -52,24 +53,12 @@ Result<HttpsRoute> parse_https_route(std::string entry, uint16_t port) {
   return route;
 }
 
-}  // namespace
-
-bool is_domain_name(std::string_view text) {
-  if (text.size() > kDomainBytesMax || text != lower_case(text)) return false;
-  const auto is_part = [](const std::string& part) {
-    return !part.empty() && part.size() <= kDomainPartBytesMax && is_alphanumeric(part, "-") &&
-           part.front() != '-' && part.back() != '-';
-  };
-  const std::vector<std::string> parts = split(text, '.');
-  return std::ranges::all_of(parts, is_part) && parts.back().front() >= 'a';
-}
-
-Result<std::vector<HttpsRoute>> parse_https_routes(const Labels& labels) {
+Result<std::vector<HttpsRoute>> parse_https_routes(const model::Labels& labels) {
   std::vector<HttpsRoute> routes;
   const auto label = labels.find(std::string(kHttpsLabel));
   if (label == labels.end()) return routes;
   if (label->second.size() > kHttpsLabelBytesMax) return refuse_https("it is over 4096 bytes");
-  for (auto entries = split(label->second, ','); !entries.empty(); entries.pop_back()) {
+  for (auto entries = model::split(label->second, ','); !entries.empty(); entries.pop_back()) {
     SKEP_TRY_ASSIGN(HttpsRoute route,
                     parse_https_route(entries.back(), routes.empty() ? 80 : routes.back().port));
     for (const HttpsRoute& other : routes) {
@@ -82,25 +71,40 @@ Result<std::vector<HttpsRoute>> parse_https_routes(const Labels& labels) {
   return routes;
 }
 
-Result<std::vector<HttpsRoute>> parse_https_label(const ServiceSpec& spec) {
-  SKEP_TRY_ASSIGN(std::vector<HttpsRoute> routes, parse_https_routes(spec.labels));
-  if (routes.empty()) return routes;
-  if (is_job(spec.mode)) return refuse_https("a job can't serve a site");
+}  // namespace
+
+bool is_domain_name(std::string_view text) {
+  if (text.size() > kDomainBytesMax || text != model::lower_case(text)) return false;
+  const auto is_part = [](const std::string& part) {
+    return !part.empty() && part.size() <= kDomainPartBytesMax &&
+           model::is_alphanumeric(part, "-") && part.front() != '-' && part.back() != '-';
+  };
+  const std::vector<std::string> parts = model::split(text, '.');
+  return std::ranges::all_of(parts, is_part) && parts.back().front() >= 'a';
+}
+
+std::vector<HttpsRoute> routes_in(const model::Labels& labels) {
+  return parse_https_routes(labels).value_or(std::vector<HttpsRoute>());
+}
+
+Status validate_label(const model::ServiceSpec& spec) {
+  SKEP_TRY(parse_https_routes(spec.labels));
+  if (model::is_job(spec.mode)) return refuse_https("a job can't serve a site");
   if (!spec.task.network_of.empty())
     return refuse_https("put it on " + spec.task.network_of + ", whose network this service uses");
-  if (user_networks_of(spec.task).empty())
+  if (model::user_networks_of(spec.task).empty())
     return refuse_https(
         "the proxy reaches a site over an overlay network; create one with `skep network create -d "
         "overlay`, and attach the service with --network");
-  if (spec.endpoint && spec.endpoint->mode != EndpointMode::vip)
+  if (spec.endpoint && spec.endpoint->mode != model::EndpointMode::vip)
     return refuse_https("the proxy reaches a site at its virtual IP; use the endpoint mode vip");
   // Without a published port, the user can only have meant that label for the site.
-  if (spec.labels.contains(std::string(kAllowLabel)) &&
+  if (spec.labels.contains(std::string(model::kAllowLabel)) &&
       (!spec.endpoint || spec.endpoint->ports.empty()))
     return refuse_https(
         "skep.publish.allow limits only a service's own published ports, so the site would be "
         "open to everybody; remove one of the two labels");
-  return routes;
+  return {};
 }
 
-}  // namespace skep::model
+}  // namespace skep::https

@@ -1,4 +1,4 @@
-// Gets the certificates that core/https/certificates.hpp says are due, while this manager leads.
+// Gets the certificates that features/https/rules/certificates.hpp says are due, while this manager leads.
 //
 // Before an order it checks the name and the account. Those checks count against no limit of the
 // CA, so they are repeated soon, and their pauses aren't stored. A manager that loses the lead
@@ -12,22 +12,26 @@
 
 #include "daemon/base/async/blocking_work.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
+#include "daemon/features.hpp"
 #include "daemon/manager/calls.hpp"
-#include "daemon/manager/https/acme.hpp"
 #include "daemon/manager/writes/leader_client.hpp"
 #include "daemon/manager/writes/queue.hpp"
+#include "features/https/daemon/acme.hpp"
 
-namespace skep::manager {
+namespace skep::https {
 
-class SiteCertificates {
+namespace asio = boost::asio;
+
+class SiteCertificates final : public ManagerWork {
  public:
-  // Starts at once. The references must outlive this object.
-  SiteCertificates(asio::io_context& loop, Queue& queue, LeaderClient& leader, model::IdSource& ids,
-                   const Alive& alive);
-  // Ends the orders in progress. Call it when `alive` has expired, and before the destructor.
-  void stop();
+  // Starts at once.
+  explicit SiteCertificates(const ManagerParts& parts);
+  // Ends the orders in progress.
+  void stop() override;
 
  private:
+  using Alive = manager::Alive;
+
   // The recent tries for a host that is due.
   struct Tries {
     int count = 0;
@@ -40,8 +44,8 @@ class SiteCertificates {
   asio::awaitable<Result<std::string>> order(Alive alive, AcmeJob job, int tries);
   Status prepare(AcmeJob job, int tries);
 
-  Queue& queue_;
-  LeaderClient& leader_;
+  manager::Queue& queue_;
+  manager::LeaderClient& leader_;
   model::IdSource& ids_;
   std::map<std::string, Tries> tries_;
   model::HttpsSettings tried_settings_;  // those with which `tries_` were made
@@ -55,4 +59,4 @@ class SiteCertificates {
   std::optional<async::BlockingWork> threads_;  // from the first order on; they use the above
 };
 
-}  // namespace skep::manager
+}  // namespace skep::https

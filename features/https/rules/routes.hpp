@@ -11,6 +11,7 @@
 
 #include "core/base/result.hpp"
 #include "core/store/view.hpp"
+#include "features/https/rules/label.hpp"
 
 namespace skep::https {
 
@@ -19,9 +20,12 @@ inline constexpr std::string_view kProxyService = "skep-system-https";
 // The most routes of a cluster. The leader reads all of them whenever one changes.
 inline constexpr size_t kRoutesMax = 500;
 
-struct Route : model::HttpsRoute {
+struct Route : HttpsRoute {
   store::Row<model::Service> service;
 };
+
+// The services that have the label.
+std::vector<store::Row<model::Service>> sites(const store::View& view);
 
 // The routes of all services, sorted by host. A host's longer paths come first.
 std::vector<Route> routes(const store::View& view);
@@ -38,6 +42,6 @@ store::Row<model::Secret> secret_for(const store::View& view, const std::string&
 // `changing` don't count. Errors: conflict if a name, a path or a port of the proxy is taken;
 // too_large beyond kRoutesMax.
 Status check_routes(const store::View& view, const model::ServiceSpec& spec,
-                    const std::set<std::string>& changing = {});
+                    const std::set<std::string>& changing);
 
 }  // namespace skep::https

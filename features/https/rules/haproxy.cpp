@@ -1,7 +1,7 @@
 // HAProxy's configuration, as templates. Everything that is filled in was validated before it
 // was stored, and has no space, quote or line break.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/https/haproxy.hpp"
+#include "features/https/rules/haproxy.hpp"
 
 #include <fmt/core.h>
 

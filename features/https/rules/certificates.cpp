@@ -1,13 +1,12 @@
 // Keeps one row for each host's orders, and one for each imported certificate.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/https/certificates.hpp"
+#include "features/https/rules/certificates.hpp"
 
 #include <algorithm>
 
 #include "core/base/printable.hpp"
 #include "core/base/text.hpp"
 #include "core/rules/constraint.hpp"
-#include "core/rules/https_label.hpp"
 #include "core/rules/image_reference.hpp"
 
 namespace skep::https {
@@ -29,7 +28,7 @@ model::Nanoseconds wait_after(uint32_t orders) {
 // The row that a certificate of `issuer` for `hosts` replaces, or a new one.
 Certificate row_for(const store::View& view, const std::vector<std::string>& hosts,
                     const std::string& issuer, model::IdSource& ids) {
-  for (const auto& one : view.tagged<Certificate>(store::https_host_tag(hosts.front()))) {
+  for (const auto& one : view.tagged<Certificate>(store::certificate_tag(hosts.front()))) {
     if (one->hosts == hosts &&
         (one->issuer == model::kImportedIssuer) == (issuer == model::kImportedIssuer))
       return *one;
@@ -55,7 +54,7 @@ Status check_settings(const model::HttpsSettings& settings) {
   for (const std::string& domain : settings.private_domains) {
     if (domain.starts_with('.') || domain.starts_with("*."))
       return refuse(domain, "a domain; write it without a leading dot or star, as in home.arpa");
-    if (!model::is_domain_name(domain)) return refuse(domain, "a domain, such as home.arpa");
+    if (!is_domain_name(domain)) return refuse(domain, "a domain, such as home.arpa");
   }
   if (!settings.image.empty()) SKEP_TRY(model::parse_image_reference(settings.image));
   SKEP_TRY(model::parse_constraints(settings.entry_nodes));
@@ -110,7 +109,7 @@ Status ask_for_renewal(store::Draft& draft, const std::string& host) {
 }
 
 Status remove_own(store::Draft& draft, const std::string& name) {
-  auto imported = draft.tagged<Certificate>(store::https_host_tag(name));
+  auto imported = draft.tagged<Certificate>(store::certificate_tag(name));
   std::erase_if(imported, [](const auto& one) { return one->issuer != model::kImportedIssuer; });
   if (imported.empty())
     return fail(ErrorKind::not_found, "no imported certificate lists " + model::printable(name));
@@ -190,12 +189,13 @@ std::set<std::string> due_hosts(const store::View& view, model::WallTime now) {
 
 std::vector<store::Row<Certificate>> useless(const store::View& view, model::WallTime now) {
   std::vector<store::Row<Certificate>> found;
+  std::set<std::string> served;
+  for (const Route& route : routes(view)) served.insert(route.host);
   view.each<Certificate>([&](const store::Row<Certificate>& one) {
     if (one->issuer != model::kPrivateIssuer && now < one->not_after) return;
     if (one->issuer == model::kImportedIssuer || now - one->ordered_at < wait_after(UINT32_MAX))
       return;
-    if (view.tagged<model::Service>(store::https_host_tag(one->hosts[0])).empty())
-      found.push_back(one);
+    if (!served.contains(one->hosts[0])) found.push_back(one);
   });
   return found;
 }

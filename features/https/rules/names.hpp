@@ -2,7 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include "core/https/routes.hpp"
+#include "features/https/rules/routes.hpp"
 
 namespace skep::https {
 

@@ -1,6 +1,7 @@
 // Finds routes and certificates by the store's tags, so services without the label cost nothing.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/https/routes.hpp"
+#include "features/https/rules/routes.hpp"
+#include "core/base/text.hpp"
 
 #include <fmt/core.h>
 
@@ -29,11 +30,15 @@ Status check_proxy_ports(const store::View& view, const model::ServiceSpec& spec
 
 }  // namespace
 
+std::vector<store::Row<model::Service>> sites(const store::View& view) {
+  return view.tagged<model::Service>(store::label_tag(kHttpsLabel));
+}
+
 std::vector<Route> routes(const store::View& view) {
   std::vector<Route> all;
-  for (const auto& service : view.tagged<model::Service>(store::kHttpsTag)) {
+  for (const auto& service : sites(view)) {
     const store::Row<model::ServiceSpec> spec = view.spec_of(*service);
-    for (const model::HttpsRoute& route : spec->settings.https) all.push_back({route, service});
+    for (const HttpsRoute& route : routes_in(spec->labels)) all.push_back({route, service});
   }
   std::ranges::sort(all, [](const Route& a, const Route& b) {
     return std::tuple(std::string_view(a.host), b.path.size(), std::string_view(a.path)) <
@@ -48,7 +53,7 @@ store::Row<model::Certificate> certificate_for(const store::View& view, const st
   };
   store::Row<model::Certificate> best;
   for (const std::string& name : {host, "*." + host.substr(host.find('.') + 1)}) {
-    for (const auto& one : view.tagged<model::Certificate>(store::https_host_tag(name))) {
+    for (const auto& one : view.tagged<model::Certificate>(store::certificate_tag(name))) {
       if (!best || rank(*best) < rank(*one)) best = one;
     }
   }
@@ -62,14 +67,20 @@ store::Row<model::Secret> secret_for(const store::View& view, const std::string&
 
 Status check_routes(const store::View& view, const model::ServiceSpec& spec,
                     const std::set<std::string>& changing) {
-  size_t count = spec.settings.https.size();
+  const std::vector<HttpsRoute> own = routes_in(spec.labels);
+  size_t count = own.size();
   if (count == 0) return {};
-  for (const auto& service : view.tagged<model::Service>(store::kHttpsTag)) {
+  for (const auto& service : sites(view)) {
     if (service->name == spec.name || changing.contains(service->name)) continue;
     const store::Row<model::ServiceSpec> other = view.spec_of(*service);
-    count += other->settings.https.size();
-    for (const model::HttpsRoute& taken : other->settings.https) {
-      for (const model::HttpsRoute& wanted : spec.settings.https) {
+    // A deploy checks each of its sites against all others, so parse only the labels that matter.
+    const std::string label = model::lower_case(model::label_value(other->labels, kHttpsLabel));
+    count += std::ranges::count(label, ',') + 1;
+    if (std::ranges::all_of(
+            own, [&](const HttpsRoute& one) { return label.find(one.host) == label.npos; }))
+      continue;
+    for (const HttpsRoute& taken : routes_in(other->labels)) {
+      for (const HttpsRoute& wanted : own) {
         if (wanted.host != taken.host) continue;
         const bool same_stack = model::stack_name(other->labels) == model::stack_name(spec.labels);
         if (same_stack && wanted.path != taken.path) continue;

@@ -12,8 +12,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include "core/https/routes.hpp"
 #include "core/store/draft.hpp"
+#include "features/https/rules/routes.hpp"
 
 namespace skep::https {
 

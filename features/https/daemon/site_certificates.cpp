@@ -1,16 +1,17 @@
 // One coroutine looks for due hosts every second, and starts another for each of them.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/manager/https/site_certificates.hpp"
+#include "features/https/daemon/site_certificates.hpp"
 
 #include <utility>
 
-#include "core/https/certificates.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
-#include "daemon/pki/pki.hpp"
+#include "features/https/daemon/site_keys.hpp"
+#include "features/https/rules/certificates.hpp"
+#include "features/https/rules/requests.hpp"
 
-namespace skep::manager {
+namespace skep::https {
 namespace {
 
 constexpr size_t kOrdersAtOnce = 8;
@@ -27,10 +28,12 @@ constexpr int kStoreTriesMax = 5;
 
 }  // namespace
 
-SiteCertificates::SiteCertificates(asio::io_context& loop, Queue& queue, LeaderClient& leader,
-                                   model::IdSource& ids, const Alive& alive)
-    : queue_(queue), leader_(leader), ids_(ids), group_(loop.get_executor()) {
-  group_.start(watch(alive));
+SiteCertificates::SiteCertificates(const ManagerParts& parts)
+    : queue_(parts.queue),
+      leader_(parts.leader),
+      ids_(parts.ids),
+      group_(parts.loop.get_executor()) {
+  group_.start(watch(parts.alive));
 }
 
 void SiteCertificates::stop() {
@@ -48,13 +51,13 @@ asio::awaitable<void> SiteCertificates::watch(Alive alive) {
 void SiteCertificates::start_due(const Alive& alive) {
   const store::Row<model::Cluster> cluster = queue_.store().cluster();
   if (!cluster || cluster->https_keys.thumbprint.empty()) return;
-  if (!https::useless(queue_.store(), queue_.now()).empty()) {
+  if (!useless(queue_.store(), queue_.now()).empty()) {
     queue_.post([this](store::Draft& draft) {
-      https::erase_useless(draft, queue_.now());
+      erase_useless(draft, queue_.now());
       return Status();
     });
   }
-  const std::set<std::string> due = https::due_hosts(queue_.store(), queue_.now());
+  const std::set<std::string> due = due_hosts(queue_.store(), queue_.now());
   // New settings may be the cure, so the operator shouldn't have to wait out a pause to see that.
   if (std::exchange(tried_settings_, cluster->https) != cluster->https) tries_.clear();
   std::erase_if(tries_, [&](const auto& one) { return !due.contains(one.first); });
@@ -72,17 +75,17 @@ void SiteCertificates::start_due(const Alive& alive) {
 // Gets one certificate, and stores it or the reason for the failure. `tries` includes this one.
 asio::awaitable<void> SiteCertificates::obtain(Alive alive, AcmeJob job, int tries) {
   if (alive.expired()) co_return;
-  const std::string issuer = https::issuer_for(job.settings, job.host);
+  const std::string issuer = issuer_for(job.settings, job.host);
   Result<std::string> pem;
   if (issuer == model::kPrivateIssuer) {
-    pem = pki::sign_site(job.keys, job.host, queue_.now());
+    pem = sign_site(job.keys, job.host, queue_.now());
   } else {
     pem = co_await order(alive, job, tries);
   }
-  Result<model::HttpsChange> made = pem ? pki::read_site(*pem, issuer) : fail(pem.error());
+  Result<model::HttpsChange> made = pem ? read_site(*pem, issuer) : fail(pem.error());
   if (made) made->hosts.assign(1, job.host);
   for (int tried = 0; made && tried < kStoreTriesMax && !alive.expired(); ++tried) {
-    const Result<std::string> stored = co_await leader_.write(*made);
+    const Result<std::string> stored = co_await leader_.write(request_for(*made));
     base::log_info("https",
                    "the new certificate of " + job.host +
                        (stored ? " is stored" : " isn't stored: " + stored.error().message));
@@ -91,7 +94,7 @@ asio::awaitable<void> SiteCertificates::obtain(Alive alive, AcmeJob job, int tri
   if (alive.expired()) co_return;
   if (!made && made.error().kind != ErrorKind::cancelled) {
     queue_.post([this, host = job.host, why = made.error()](store::Draft& draft) {
-      https::note_problem(draft, host, why, ids_);
+      note_problem(draft, host, why, ids_);
       return Status();
     });
   }
@@ -124,10 +127,10 @@ asio::awaitable<Result<std::string>> SiteCertificates::order(Alive alive, AcmeJo
   if (!threads_) threads_.emplace(kOrdersAtOnce);
   const std::function<Status()> check = [this, job, tries] { return prepare(job, tries); };
   SKEP_CO_TRY(co_await threads_->run(check));
-  if (alive.expired()) co_return manager_stopping();
+  if (alive.expired()) co_return manager::manager_stopping();
   const auto begun = std::make_shared<AcmeJob>(job);
-  const Queue::Request begin = [this, begun](store::Draft& draft) -> Status {
-    SKEP_TRY_ASSIGN(const auto limit, https::begin_order(draft, begun->host, ids_, queue_.now()));
+  const manager::Queue::Request begin = [this, begun](store::Draft& draft) -> Status {
+    SKEP_TRY_ASSIGN(const auto limit, begin_order(draft, begun->host, ids_, queue_.now()));
     begun->deadline = base::mono_time() + limit;
     return {};
   };
@@ -145,4 +148,4 @@ asio::awaitable<Result<std::string>> SiteCertificates::order(Alive alive, AcmeJo
   co_return fail(issued.error());
 }
 
-}  // namespace skep::manager
+}  // namespace skep::https

@@ -11,7 +11,7 @@
 
 #include "core/base/address.hpp"
 #include "core/base/time.hpp"
-#include "core/model/https_settings.hpp"
+#include "features/https/rules/label.hpp"
 
 namespace skep::https {
 
@@ -27,7 +27,7 @@ struct Server {
 
 // A route, with what the proxy needs to serve it.
 struct Site {
-  model::HttpsRoute route;
+  HttpsRoute route;
   std::string service;              // its name
   model::Nanoseconds drain_time{};  // of the service
   model::Ipv4 address{};            // its virtual IP; none: requests get the status 503

@@ -1,20 +1,32 @@
 // `skep https`: sets up HTTPS for the services that have the label skep.https, and shows its state.
+// Also prints the URLs of a stack's sites after its deploy.
 // SPDX-License-Identifier: Apache-2.0
+#include "features/https/feature.hpp"
+
 #include <fmt/core.h>
 
 #include <cstdio>
 #include <nlohmann/json.hpp>
+#include <set>
 
+#include "cli/clock.hpp"
 #include "cli/commands/commands.hpp"
+#include "cli/features.hpp"
+#include "cli/output/converge.hpp"
 #include "cli/output/listing.hpp"
+#include "cli/output/terminal.hpp"
+#include "features/https/rules/label.hpp"
 #include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 
-namespace skep::cli {
+namespace skep::https {
 namespace {
+
+using namespace cli;
 
 constexpr char kHttpsPath[] = "/skep/v1/https";
 constexpr char kCertificatesPath[] = "/skep/v1/https/certificates";
+constexpr model::Nanoseconds kPendingNamesWaitMax = std::chrono::seconds(30);  // for a usual order
 
 void add_https_setup(const Command& group, const Daemon& daemon) {
   struct Options {
@@ -90,8 +102,6 @@ void add_https_list(const Command& group, const Daemon& daemon) {
   });
 }
 
-}  // namespace
-
 void add_https_commands(Command root, const Daemon& daemon) {
   const Command group = root.group("https", "Manage HTTPS for services");
   add_https_setup(group, daemon);
@@ -132,4 +142,74 @@ void add_https_commands(Command root, const Daemon& daemon) {
       });
 }
 
-}  // namespace skep::cli
+// One line for each URL of the services `sites`, from the answer of GET /skep/v1/https. The step is
+// `waiting` while a name is pending and has no problem.
+ProgressStep url_states(const Json& answer, const std::set<std::string>& sites) {
+  ProgressStep step{.end = ProgressEnd::succeeded};
+  for (const Json& name : array_at(answer, "/Names")) {
+    const std::string state = text_at(name, "/State"), problem = text_at(name, "/Problem");
+    const std::string text = !problem.empty()   ? "needs attention: " + problem
+                             : state == "valid" ? "has a valid certificate."
+                                                : "is " + state + "; see `skep https ls`.";
+    for (const Json& route : array_at(name, "/Routes")) {
+      if (!sites.contains(text_at(route, "/Service"))) continue;
+      step.lines.push_back(
+          {"https://" + text_at(name, "/Name") + text_at(route, "/Path"), text, {}});
+      if (state == "pending" && problem.empty()) step.end = ProgressEnd::waiting;
+    }
+  }
+  return step;
+}
+
+// Prints each URL of the deployed services with its state, after a short wait for pending names. A
+// failure is only printed, because the deploy has succeeded.
+void print_urls(const Daemon& daemon, const Deployed& deployed) {
+  std::set<std::string> sites;
+  for (const Json& spec : deployed.services) {
+    if (!text_at(spec, "/Labels/" + std::string(kHttpsLabel)).empty())
+      sites.insert(text_at(spec, "/Name"));
+  }
+  if (sites.empty()) return;
+  const model::WallTime deadline = std::min(deployed.deadline, now() + kPendingNamesWaitMax);
+  ProgressStep urls;
+  const auto poll = [&]() -> Result<ProgressStep> {
+    SKEP_TRY_ASSIGN(const Json answer, daemon.get(kHttpsPath));
+    urls = url_states(answer, sites);
+    if (urls.end == ProgressEnd::succeeded || now() > deadline)
+      return ProgressStep{.end = ProgressEnd::succeeded};
+    return ProgressStep{{{"HTTPS", "waiting for the proxy and the certificates", {}}}};
+  };
+  if (const Result<ProgressEnd> end = show_progress(poll, {deployed.quiet}); !end)
+    say("WARNING: can't read the state of the stack's URLs: " + end.error().message, stderr);
+  for (const ProgressLine& line : urls.lines) say(line.name + " " + line.text);
+}
+
+constexpr char kExamples[] = R"text(
+# Get certificates from Let's Encrypt for all services with the label skep.https
+skep https setup --agree-tos --email admin@example.com
+# Sign the names below home.arpa with the cluster's private CA
+skep https setup --private-domain home.arpa
+# See when each certificate expires, or why there is none
+skep https ls
+# See which CA is set
+skep https inspect
+# Print the root that the clients of private names must trust
+skep https ca
+# Use a wildcard certificate that you have bought
+skep https import fullchain.pem key.pem
+# Go back to certificates that skep orders
+skep https rm '*.example.com'
+# Try again now that port 80 is open
+skep https renew shop.example.com
+)text";
+
+}  // namespace
+
+constinit const CliFeature kCli = {
+    .add_commands = &add_https_commands,
+    .examples = kExamples,
+    .ports_label = kHttpsLabel,
+    .after_deploy = &print_urls,
+};
+
+}  // namespace skep::https

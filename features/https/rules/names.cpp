@@ -1,6 +1,6 @@
 // Explains each name's problem, beginning with what the user must mend first.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/https/names.hpp"
+#include "features/https/rules/names.hpp"
 
 #include <fmt/core.h>
 
@@ -8,8 +8,8 @@
 #include <map>
 
 #include "core/base/text.hpp"
-#include "core/https/certificates.hpp"
 #include "core/rules/networks.hpp"
+#include "features/https/rules/certificates.hpp"
 
 namespace skep::https {
 namespace {
@@ -98,7 +98,7 @@ bool proxy_is_starting(const store::View& view, model::WallTime now) {
 void add_closed_ports(const store::View& view, std::vector<NameState>& names) {
   std::map<model::ServiceId, model::Conditions>
       closed;  // of each site's newest task with such a port
-  for (const auto& site : view.tagged<model::Service>(store::kHttpsTag)) {
+  for (const auto& site : sites(view)) {
     uint64_t newest = 0;
     view.each_task_of_service(site->id, [&](const store::Row<model::Task>& task) {
       if (!task->wanted() || task->spec_version <= newest ||

@@ -1,0 +1,16 @@
+// The list of the `skep` command's features. No other file of that program names one.
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/features.hpp"
+
+#include "features/https/feature.hpp"
+
+namespace skep {
+
+const std::vector<const CliFeature*>& cli_features() {
+  static const std::vector<const CliFeature*> all = {
+      &https::kCli,
+  };
+  return all;
+}
+
+}  // namespace skep

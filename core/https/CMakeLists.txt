@@ -1,1 +1,0 @@
-skep_library(skep_https SOURCES certificates.cpp haproxy.cpp names.cpp routes.cpp LINK skep_store skep_model)

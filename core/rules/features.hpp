@@ -1,0 +1,90 @@
+// What a feature adds to the core, as a struct of plain functions.
+//
+// A feature is something that a cluster works without, such as a proxy or backups. It lives in
+// features/NAME, and only the list in each program names it. The core calls the functions of the
+// features in that list, and otherwise knows nothing of them. All of those functions are as pure as
+// the core, and may run on any thread. A feature leaves those that it doesn't need null.
+//
+// How to add one: docs/internals/architecture.md#adding-a-feature
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <memory>
+#include <set>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "core/base/result.hpp"
+#include "core/model/objects.hpp"
+
+namespace skep::store {
+class Draft;
+class View;
+}  // namespace skep::store
+namespace skep::planner {
+class Module;
+struct RestoreContext;
+}  // namespace skep::planner
+namespace skep::status {
+struct Problem;
+}
+
+namespace skep::model {
+
+// A service label that belongs to a feature. store::label_tag() finds the services that have it. A
+// change of its value replaces no task: the running ones adopt the new spec.
+struct FeatureLabel {
+  std::string_view name;     // begins with "skep."
+  Role needs = Role::admin;  // the lowest role that may set it
+  // Validates a spec that has the label. Errors: invalid.
+  Status (*validate)(const ServiceSpec& spec) = nullptr;
+  // The TCP ports in the container that must listen before an update lets a task replace another.
+  std::set<uint16_t> (*required_ports)(const Labels& service_labels) = nullptr;
+  Nanoseconds drain_time{};  // the default of skep.drain-time is at least this long
+};
+
+// A write that only its feature understands. Any manager forwards it to the leader.
+struct FeatureRequest {
+  std::string feature;  // FeatureRules::name
+  std::string data;     // for FeatureRules::apply; may hold secrets
+};
+
+struct FeatureRules {
+  std::string_view name;  // of its folder, and of its check in `skep status`
+  std::span<const FeatureLabel> labels{};
+  // Checks that a service may get `spec`, when it is created, updated or rolled back. The services
+  // in `changing` get new specs in the same request, so their present ones don't count.
+  Status (*admit_service)(const store::View& view, const ServiceSpec& spec,
+                          const std::set<std::string>& changing) = nullptr;
+  // Creates its planner module, which runs after addresses are allocated and before tasks are
+  // placed. `ids` outlives the module.
+  std::unique_ptr<planner::Module> (*make_module)(IdSource& ids) = nullptr;
+  // Carries out a FeatureRequest on the leader. `data` is untrusted. An error discards the draft.
+  Status (*apply)(store::Draft& draft, std::string_view data, IdSource& ids,
+                  WallTime now) = nullptr;
+  // Its check of `skep status`. Appends to `problems`, and returns the summary; empty hides the check.
+  std::string (*assess)(const store::View& view, WallTime now,
+                        std::vector<status::Problem>& problems) = nullptr;
+  // The requests that bring its state from a backup into a new cluster.
+  std::vector<FeatureRequest> (*restore)(const planner::RestoreContext& context) = nullptr;
+};
+
+// The features of this program. skepd defines this function in daemon/features.cpp. A program that
+// doesn't define it gets an empty list, from core/no_features.cpp.
+const std::vector<const FeatureRules*>& feature_rules();
+
+// The features' label of this name, or null.
+const FeatureLabel* find_feature_label(std::string_view name);
+// The features' labels that are among `service_labels`.
+std::vector<const FeatureLabel*> feature_labels_in(const Labels& service_labels);
+
+// Asks each feature whether a service may get `spec`. See FeatureRules::admit_service.
+Status features_admit(const store::View& view, const ServiceSpec& spec,
+                      const std::set<std::string>& changing = {});
+// Hands `request` to its feature. Errors: the feature's; unimplemented if this program lacks it.
+Status apply_feature_request(store::Draft& draft, const FeatureRequest& request, IdSource& ids,
+                             WallTime now);
+
+}  // namespace skep::model

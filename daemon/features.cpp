@@ -1,0 +1,25 @@
+// The list of skepd's features. No other file of skepd names one.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/features.hpp"
+
+#include "features/https/feature.hpp"
+
+namespace skep {
+
+const std::vector<const DaemonFeature*>& daemon_features() {
+  static const std::vector<const DaemonFeature*> all = {
+      &https::kDaemon,
+  };
+  return all;
+}
+
+const std::vector<const model::FeatureRules*>& model::feature_rules() {
+  static const auto all = [] {
+    std::vector<const FeatureRules*> rules;
+    for (const DaemonFeature* feature : daemon_features()) rules.push_back(feature->rules);
+    return rules;
+  }();
+  return all;
+}
+
+}  // namespace skep

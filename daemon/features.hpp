@@ -1,0 +1,66 @@
+// What a feature adds to skepd: its rules (core/rules/features.hpp), and the parts that do I/O.
+// A feature leaves those that it doesn't need null or empty.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <initializer_list>
+#include <memory>
+#include <span>
+#include <string_view>
+#include <vector>
+
+#include "core/rules/features.hpp"
+
+namespace boost::asio {
+class io_context;
+}
+namespace skep::api {
+class Exposition;
+struct Route;
+}  // namespace skep::api
+namespace skep::manager {
+class LeaderClient;
+class Queue;
+}  // namespace skep::manager
+
+namespace skep {
+
+// What a manager lends to a feature's work. The references outlive that work.
+struct ManagerParts {
+  boost::asio::io_context& loop;
+  manager::Queue& queue;          // the store, and whether this manager leads
+  manager::LeaderClient& leader;  // writes, from any manager
+  model::IdSource& ids;
+  std::weak_ptr<int> alive;  // a manager::Alive: it expires when the manager stops
+};
+
+// A feature's background work on one manager. It is created, stopped and destroyed on the loop.
+class ManagerWork {
+ public:
+  virtual ~ManagerWork() = default;
+  // Called when `alive` has expired, before the destructor. May be called more than once.
+  virtual void stop() = 0;
+};
+
+// An image that each node loads from its own installation, so it fits the node's architecture. No
+// registry is asked for it.
+struct ShippedImage {
+  const char* name;  // begins with "skep-system/"
+  const char* file;  // an archive of under 20 MB in the drivers' folder, as `docker save` writes it
+};
+
+struct DaemonFeature {
+  const model::FeatureRules* rules;                           // never null
+  const std::initializer_list<api::Route>* routes = nullptr;  // an api::Routes
+  // Adds the metrics that only the leader reports. Runs in a worker thread, on a snapshot.
+  void (*add_metrics)(api::Exposition& out, const store::View& view) = nullptr;
+  // Called on each manager when it starts, whether it leads or not.
+  std::unique_ptr<ManagerWork> (*start_on_manager)(const ManagerParts& parts) = nullptr;
+  std::span<const ShippedImage> images{};
+};
+
+// The features of this program: see features.cpp. Tests that link no list get an empty one, from
+// no_features.cpp. Any thread.
+const std::vector<const DaemonFeature*>& daemon_features();
+
+}  // namespace skep

@@ -1,0 +1,53 @@
+# Each folder here is a feature. The .cpp files in its rules/, daemon/ and cli/ become three libraries, so it needs no
+# build file. A program takes from them only what its list of features names.
+link_libraries(fmt::fmt)
+find_package(nlohmann_json REQUIRED)
+if(SKEP_COVERAGE)
+  add_compile_options(-fprofile-instr-generate -fcoverage-mapping)
+endif()
+
+# For each part: its precompiled headers, and what it may use.
+set(rules_headers store)
+set(rules_uses skep_planner skep_status skep_codec)
+set(daemon_headers daemon)
+set(daemon_uses skep_api skep_manager skep_pki nlohmann_json::nlohmann_json)
+set(cli_headers json)
+set(cli_uses skep_cli_commands nlohmann_json::nlohmann_json)
+
+foreach(part rules daemon cli)
+  add_library(skep_all_feature_${part} INTERFACE)
+endforeach()
+file(GLOB headers CONFIGURE_DEPENDS */feature.hpp)
+foreach(header ${headers})
+  cmake_path(GET header PARENT_PATH folder)
+  cmake_path(GET folder FILENAME name)
+  set(own_rules "")
+  foreach(part rules daemon cli)
+    file(GLOB sources CONFIGURE_DEPENDS ${folder}/${part}/*.cpp)
+    if(NOT sources)
+      continue()
+    endif()
+    set(SKEP_HEADERS ${${part}_headers})
+    skep_library(skep_${name}_${part} SOURCES ${sources} LINK ${own_rules} ${${part}_uses})
+    target_link_libraries(skep_all_feature_${part} INTERFACE skep_${name}_${part})
+    if(part STREQUAL rules)
+      set(own_rules skep_${name}_rules)
+      string(APPEND includes "#include \"features/${name}/feature.hpp\"\n")
+      string(APPEND entries "&${name}::kRules, ")
+    endif()
+  endforeach()
+endforeach()
+
+# Tests of the core link skep_test_features: a list of all features' rules, without their other parts.
+file(CONFIGURE OUTPUT test_features.cpp @ONLY CONTENT [[
+#include "core/rules/features.hpp"
+@includes@
+const std::vector<const skep::model::FeatureRules*>& skep::model::feature_rules() {
+  static const std::vector<const FeatureRules*> all = {@entries@};
+  return all;
+}
+]])
+add_library(skep_test_list OBJECT EXCLUDE_FROM_ALL ${CMAKE_CURRENT_BINARY_DIR}/test_features.cpp)
+target_link_libraries(skep_test_list PUBLIC skep_model)
+add_library(skep_test_features INTERFACE)
+target_link_libraries(skep_test_features INTERFACE $<TARGET_OBJECTS:skep_test_list> skep_test_list skep_all_feature_rules)
