@@ -3,7 +3,7 @@
 // Every manager keeps all rows in memory, so the manager with the least memory sets the limit. The
 // checks count all tasks that the specs ask for, even those not yet created. Pure; any thread.
 //
-// The rules: docs/internals/scale.md#limits
+// The rules: docs/reference/limits.md#numbers
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

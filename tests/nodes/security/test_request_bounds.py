@@ -1,4 +1,4 @@
-"""One request can't multiply a manager's work or memory (docs/internals/inputs.md).
+"""One request can't multiply a manager's work or memory (docs/reference/limits.md#one-request).
 
 SPDX-License-Identifier: Apache-2.0
 """
