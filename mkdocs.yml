@@ -59,6 +59,7 @@ nav:
           - All commands: reference/commands/README.md
           - reference/commands/skepd.md
           - reference/commands/*.md
+      - reference/semantics.md
       - reference/configuration.md
       - reference/labels.md
       - reference/compose-keys.md
@@ -77,6 +78,5 @@ nav:
   - Drivers: [drivers/README.md, drivers/network.md, drivers/balancer.md, drivers/block.md, drivers/lifecycle.md, drivers/*.md]
   - Internals:
       - internals/architecture.md
-      - internals/semantics.md
       - internals/*.md
       - Decision records: [internals/decisions/README.md, internals/decisions/*.md]

@@ -576,6 +576,11 @@ def anchors(text):
         yield re.sub(r"[^\w\- ]", "", heading.lower()).strip().replace(" ", "-")
 
 
+# What a user needs belongs in the reference. Users' pages link only to the page where contributors begin.
+USERS_PAGES = r"(README|CHANGELOG|SECURITY)\.md|(docs/(?!internals/)|examples/)"
+INTO_INTERNALS = {("README.md", "docs/internals/architecture.md"), ("docs/index.md", "docs/internals/architecture.md")}
+
+
 def check_links(path):
     text = re.sub(r"^```.*?^```", lambda m: "\n" * m[0].count("\n"), read(path), flags=re.S | re.M)
     folder = os.path.dirname(path)
@@ -589,6 +594,8 @@ def check_links(path):
             report(path, line, f"broken link: {found[1]}")
         elif anchor and full.endswith(".md") and anchor not in anchors(read(full)):
             report(path, line, f"no such heading: {found[1]}")
+        elif full.startswith("docs/internals") and re.match(USERS_PAGES, path) and (path, full) not in INTO_INTERNALS:
+            report(path, line, f"a user's page links to {found[1]}: move what a user needs into docs/reference")
     for found in re.finditer(r"`((?:core|daemon|cli|features(?!/NAME)|sdk|lib(?!/skep/)|plugins|tests|docs|tools|cmake|web)/[\w./-]*)`", text):
         if not os.path.exists(os.path.join(ROOT, found[1])):
             report(path, line_at(text, found.start()), f"no such path: {found[1]}")

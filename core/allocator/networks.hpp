@@ -8,7 +8,7 @@
 // A network of the scope swarm has no VXLAN id. It may be the nodes' own LAN, so a subnet that the
 // user chose for it only has to avoid other networks.
 //
-// The rules: docs/internals/semantics.md#subnets
+// The rules: docs/reference/semantics.md#subnets
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -4,7 +4,7 @@
 // however many are allocated. The search starts after the last allocated number and wraps around:
 // with 2..6 free and 4 allocated last, the order is 5, 6, 2, 3, 4. This delays reuse.
 //
-// The rules: docs/internals/semantics.md#network-allocation
+// The rules: docs/reference/semantics.md#network-allocation
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -8,7 +8,7 @@
 // Host-mode ports are only checked for conflicts. Services may share one, since the scheduler keeps
 // their tasks apart. But it can't also be an ingress port, because that is open on every node.
 //
-// The rules: docs/internals/semantics.md#published-ports
+// The rules: docs/reference/semantics.md#published-ports
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -7,7 +7,7 @@
 // at the end of a skipped hour, and in the first of two repeated hours. A schedule for every hour
 // follows real time instead. Time zones are files, so the caller passes them in. Pure; any thread.
 //
-// The rules: docs/internals/semantics.md#scheduled-jobs
+// The rules: docs/reference/semantics.md#scheduled-jobs
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

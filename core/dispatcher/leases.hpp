@@ -13,7 +13,7 @@
 //  - During a burst of new sessions (a *crowd*), a silent node may be waiting for its turn. No
 //    lease expires until the burst is over. This applies only to large clusters (timing.hpp).
 //
-// The rules: docs/internals/semantics.md#node-failure
+// The rules: docs/reference/semantics.md#node-failure
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -7,7 +7,7 @@
 // `healthy`, even from `unhealthy`. The caller decides what to do with an unhealthy container.
 // Pure.
 //
-// The rules: docs/internals/semantics.md#health-checks
+// The rules: docs/reference/semantics.md#health-checks
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

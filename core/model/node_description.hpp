@@ -82,7 +82,7 @@ struct NodeDescription {
   std::vector<std::string> standalone_volumes{};
   // The machine is shutting down or, if the node is down, has shut down. Its tasks are evicted as
   // in a drain, but are marked as interrupted, so they don't count as failed
-  // (docs/internals/semantics.md#shutdown). skepd clears this flag when it next starts.
+  // (docs/reference/semantics.md#shutdown). skepd clears this flag when it next starts.
   bool shutting_down = false;
   // Changes when the machine boots, but not when only skepd restarts. It tells the leader of a power
   // cut that no manager was there to notice. It is the time of skepd's first start after the

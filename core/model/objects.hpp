@@ -9,7 +9,7 @@
 // one. Defaults are Docker's. They are filled in when a spec is created, so a stored spec is
 // complete.
 //
-// The rules: docs/internals/semantics.md#task-states
+// The rules: docs/reference/semantics.md#task-states
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -9,7 +9,7 @@
 // Docker's update state and message are derived from these structs for display only. Pure; any
 // thread.
 //
-// The rules: docs/internals/semantics.md#updates
+// The rules: docs/reference/semantics.md#updates
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -3,7 +3,7 @@
 // The label alone says what belongs to a stack, so Docker's clients and ours see the same stacks.
 // skep adds a history: each *revision* holds the specs of all services at one time.
 //
-// The rules: docs/internals/semantics.md#stacks
+// The rules: docs/reference/semantics.md#stacks
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -10,7 +10,7 @@
 // A job's progress isn't stored, but derived from its task rows. So its completed tasks are never
 // deleted when the task history is trimmed.
 //
-// The rules: docs/internals/semantics.md#slots, docs/internals/semantics.md#global-services, docs/internals/semantics.md#jobs
+// The rules: docs/reference/semantics.md#slots, docs/reference/semantics.md#global-services, docs/reference/semantics.md#jobs
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -4,7 +4,7 @@
 // run removes the tasks of the one before and begins with vacant slots. Only a scheduled job keeps
 // them as history. Tasks never move back to a returning node.
 //
-// The rules: docs/internals/semantics.md#slots, docs/internals/semantics.md#jobs
+// The rules: docs/reference/semantics.md#slots, docs/reference/semantics.md#jobs
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -10,7 +10,7 @@
 // max_attempts + 1 tasks (trim_history). The decision not to restart is stored (Task::gave_up),
 // because the history can still change: a returning node may report an older task's end afterwards.
 //
-// The rules: docs/internals/semantics.md#restarts
+// The rules: docs/reference/semantics.md#restarts
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

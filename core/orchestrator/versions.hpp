@@ -4,7 +4,7 @@
 // version. While it has canaries, only the canary slots may. All other slots keep an old version,
 // through restarts, drains and scaling. Pure; any thread.
 //
-// The rules: docs/internals/semantics.md#dependencies, docs/internals/semantics.md#canaries
+// The rules: docs/reference/semantics.md#dependencies, docs/reference/semantics.md#canaries
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -19,7 +19,7 @@
 // A service that lacks virtual IPs on two full networks waits in the first one's queue only. A task
 // that is rejected before its node's first report frees its addresses without waiting for the node.
 //
-// The rules: docs/internals/semantics.md#addresses
+// The rules: docs/reference/semantics.md#addresses
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <deque>

@@ -7,7 +7,7 @@
 // changes. It is then removed from the index of waiting services, and added back if it must still
 // wait.
 //
-// The rules: docs/internals/semantics.md#dependencies
+// The rules: docs/reference/semantics.md#dependencies
 // SPDX-License-Identifier: Apache-2.0
 #include <map>
 #include <set>

@@ -14,7 +14,7 @@
 // service's constraints change, its rolling update enforces them, not this module. Each check
 // depends only on the rows, so a task may be checked any number of times.
 //
-// The rules: docs/internals/semantics.md#node-availability, docs/internals/semantics.md#node-failure
+// The rules: docs/reference/semantics.md#node-availability, docs/reference/semantics.md#node-failure
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <set>

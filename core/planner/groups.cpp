@@ -5,7 +5,7 @@
 // new constraint or `skep volume move`. This module replaces such a task, but only if its
 // replacement can run on the group's node: a task in the wrong place is better than none.
 //
-// The rules: docs/internals/semantics.md#placement-groups
+// The rules: docs/reference/semantics.md#placement-groups
 // SPDX-License-Identifier: Apache-2.0
 #include "core/scheduler/groups.hpp"
 

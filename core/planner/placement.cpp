@@ -6,7 +6,7 @@
 // has room; only the group's first hundred tasks then get an updated error message.
 // These groups of tasks have nothing to do with placement groups, which consist of services.
 //
-// The rules: docs/internals/semantics.md#placement
+// The rules: docs/reference/semantics.md#placement
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <map>

@@ -5,7 +5,7 @@
 // tracks the tasks that have terminated or are no longer wanted, and the deadlines of waiting
 // tasks. Handles due tasks first, then terminated ones.
 //
-// The rules: docs/internals/semantics.md#restarts
+// The rules: docs/reference/semantics.md#restarts
 // SPDX-License-Identifier: Apache-2.0
 #include <set>
 #include <utility>

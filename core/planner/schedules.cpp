@@ -4,7 +4,7 @@
 // either both or neither. The module sleeps until the earliest next run. After a jump of the clock
 // the planner is loaded again, which checks every schedule. services.cpp records a run's end.
 //
-// The rules: docs/internals/semantics.md#scheduled-jobs
+// The rules: docs/reference/semantics.md#scheduled-jobs
 // SPDX-License-Identifier: Apache-2.0
 #include <set>
 #include <utility>

@@ -5,7 +5,7 @@
 // rolling update (updates.cpp) decides which spec the tasks run.
 // A new spec begins a new reconciliation, even if the last one hasn't ended.
 //
-// The rules: docs/internals/semantics.md#slots
+// The rules: docs/reference/semantics.md#slots
 // SPDX-License-Identifier: Apache-2.0
 #include <map>
 #include <set>

@@ -4,7 +4,7 @@
 // tasks changes or a timer expires: the delay between slots, the monitoring period, or the deadline
 // of a task that doesn't start.
 //
-// The rules: docs/internals/semantics.md#updates
+// The rules: docs/reference/semantics.md#updates
 // SPDX-License-Identifier: Apache-2.0
 #include <map>
 #include <set>

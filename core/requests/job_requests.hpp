@@ -3,7 +3,7 @@
 // A job's run is known by the spec version that began it. So each run gets a copy of the spec under
 // a new version, which the store drops together with the run's last task. Pure; any thread.
 //
-// The rules: docs/internals/semantics.md#scheduled-jobs
+// The rules: docs/reference/semantics.md#scheduled-jobs
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -3,7 +3,7 @@
 // A network gets its subnet and its VXLAN id in the request that creates it, so every stored
 // network is usable. As in requests.hpp, a request that fails leaves the draft as it was.
 //
-// The rules: docs/internals/semantics.md#subnets
+// The rules: docs/reference/semantics.md#subnets
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -6,7 +6,7 @@
 // refusal never ends the node's session, because honest machines often share a host name: the node
 // gets another name, and its status message says why.
 //
-// The rules: docs/internals/semantics.md#host-names
+// The rules: docs/reference/semantics.md#host-names
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -4,7 +4,7 @@
 // with the draft unchanged. The planner works out the consequences. Error messages match Docker's
 // where clients depend on them ("update out of sequence").
 //
-// The rules: docs/internals/semantics.md#services, docs/internals/semantics.md#task-states
+// The rules: docs/reference/semantics.md#services, docs/reference/semantics.md#task-states
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -9,7 +9,7 @@
 //
 // Each function walks all services once or more. Pure; any thread.
 //
-// The rules: docs/internals/semantics.md#stacks
+// The rules: docs/reference/semantics.md#stacks
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -120,7 +120,7 @@ std::string_view host_of(std::string_view address) {
 
 // A node property, other than a label, that a placement constraint can test. Values are compared as
 // text, except for node.ip and node.platform.arch. A new key needs a line in kPlainKeys, one
-// in docs/internals/semantics.md and a case in constraint_test.cpp.
+// in docs/reference/semantics.md and a case in constraint_test.cpp.
 struct ConstraintKey {
   std::string_view name;
   std::string (*read)(const Node&);

@@ -5,7 +5,7 @@
 // Docker, an unknown key is rejected when the spec is set instead of silently never matching.
 // node.ip takes an address or a CIDR block, and node.platform.arch either name of an architecture.
 //
-// The rules: docs/internals/semantics.md#constraints
+// The rules: docs/reference/semantics.md#constraints
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

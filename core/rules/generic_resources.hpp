@@ -7,7 +7,7 @@
 // Two containers can briefly have the same named unit. That happens if the old one is over a minute
 // late in stopping, or was rejected because its node changed.
 //
-// The rules: docs/internals/semantics.md#placement
+// The rules: docs/reference/semantics.md#placement
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -4,7 +4,7 @@
 // other node the same name refers to a different volume. A volume whose options name a device (NFS,
 // CIFS, a bind, a tmpfs) isn't local. Pure; any thread.
 //
-// The rules: docs/internals/semantics.md#local-volumes
+// The rules: docs/reference/semantics.md#local-volumes
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -94,7 +94,7 @@ std::vector<std::string> shareable_volumes(const ServiceSpec& spec);
 // volume. The managers don't read the image, so the node reports these names in the task's status.
 // Pure; any thread.
 //
-// The rules: docs/internals/semantics.md#anonymous-volumes
+// The rules: docs/reference/semantics.md#anonymous-volumes
 
 // An image can declare volumes (VOLUME in a Dockerfile). The managers track at most this many of
 // them per task, in addition to the mounts in the task's spec.

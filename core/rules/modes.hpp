@@ -5,7 +5,7 @@
 // else (restarts, history, placement, addresses) is the same for all, and nodes don't know the
 // mode.
 //
-// The rules: docs/internals/semantics.md#global-services, docs/internals/semantics.md#jobs
+// The rules: docs/reference/semantics.md#global-services, docs/reference/semantics.md#jobs
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

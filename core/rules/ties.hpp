@@ -4,7 +4,7 @@
 // local volume. Services that ties connect form a placement group (core/scheduler/groups.hpp). To
 // add a reason, add a Kind, and a line each to ties_of() and describe(). Pure; any thread.
 //
-// The rules: docs/internals/semantics.md#placement-groups
+// The rules: docs/reference/semantics.md#placement-groups
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -4,7 +4,7 @@
 // checks whatever involves other objects (a name already taken, a port in use). Every error is
 // `invalid` and starts with the field's API name. Pure; any thread.
 //
-// The rules: docs/internals/semantics.md#services
+// The rules: docs/reference/semantics.md#services
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

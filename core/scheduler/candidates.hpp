@@ -8,7 +8,7 @@
 // load. The search goes in order of load, and stops at the first node that passes the filters and
 // has no failures and the minimum task count: no later node can beat it. At worst it reads all.
 //
-// The rules: docs/internals/semantics.md#placement
+// The rules: docs/reference/semantics.md#placement
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -4,7 +4,7 @@
 // add one, add it to that table and put the task's requirement into Demand. If tasks use up the
 // required resource, also count it in NodeLoad.
 //
-// The rules: docs/internals/semantics.md#placement
+// The rules: docs/reference/semantics.md#placement
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

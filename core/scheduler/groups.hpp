@@ -10,7 +10,7 @@
 //
 // Pure; any thread. The results point into the view, and describe it at the time of the call.
 //
-// The rules: docs/internals/semantics.md#placement-groups
+// The rules: docs/reference/semantics.md#placement-groups
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

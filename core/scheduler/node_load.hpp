@@ -7,7 +7,7 @@
 // A task counts as *active* while it is meant to run and no rolling update is about to stop it. It
 // holds its reservation and its host-mode ports until it has ended, even after being told to stop.
 //
-// The rules: docs/internals/semantics.md#placement
+// The rules: docs/reference/semantics.md#placement
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -9,7 +9,7 @@
 // that all nodes of its service were away. Nothing is stored: a
 // new leader finds the tasks pending, and starts their wait again. It learns of recent boots from the nodes' boot ids.
 //
-// The rules: docs/internals/semantics.md#after-an-outage
+// The rules: docs/reference/semantics.md#after-an-outage
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -10,7 +10,7 @@
 // the group's node (groups.hpp). A task with cluster volumes goes to a node that can attach
 // them, preferably one that already has (volume_fit.hpp).
 //
-// The rules: docs/internals/semantics.md#placement
+// The rules: docs/reference/semantics.md#placement
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

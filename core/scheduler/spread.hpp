@@ -8,7 +8,7 @@
 // The destinations aren't chosen here: the scheduler places the successors like any other task, by
 // the same comparison. Pure; any thread.
 //
-// The rules: docs/internals/semantics.md#rebalancing
+// The rules: docs/reference/semantics.md#rebalancing
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

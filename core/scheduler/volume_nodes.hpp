@@ -4,7 +4,7 @@
 // can't run there, and which message the operator sees meanwhile. The claims are written by
 // core/planner/volumes/claims.cpp. Pure; any thread.
 //
-// The rules: docs/internals/semantics.md#local-volumes
+// The rules: docs/reference/semantics.md#local-volumes
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -78,7 +78,7 @@ std::vector<std::string> volumes_shared_by(const store::View& view, const model:
 // Returns the time at which a task stops waiting for its node, which is down. `label` is the
 // waiting time from the service's label, if any. It overrides the default. It also overrides
 // node.away_until, the time by which the node is expected back after a clean shutdown or an outage
-// of nearly all nodes. See docs/internals/semantics.md#node-failure.
+// of nearly all nodes. See docs/reference/semantics.md#node-failure.
 model::WallTime end_of_grace(const model::NodeStatus& node, std::optional<model::Nanoseconds> label,
                              bool has_data);
 

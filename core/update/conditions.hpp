@@ -4,7 +4,7 @@
 // job and an application, neither the old database nor the job's previous run lets the new
 // application start. Pure; any thread.
 //
-// The rules: docs/internals/semantics.md#dependencies
+// The rules: docs/reference/semantics.md#dependencies
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -11,7 +11,7 @@
 //
 // Each version of the spec is compared once, however many tasks have it.
 //
-// The rules: docs/internals/semantics.md#what-replaces-a-task
+// The rules: docs/reference/semantics.md#what-replaces-a-task
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

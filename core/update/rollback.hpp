@@ -3,7 +3,7 @@
 // The old spec gets a new version number, since versions only grow and tasks refer to them. Tasks
 // that still have the old spec are up to date again and keep running.
 //
-// The rules: docs/internals/semantics.md#rollback
+// The rules: docs/reference/semantics.md#rollback
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -16,7 +16,7 @@
 // room for two tasks, the next one is prepared on the old one's node and starts after the old one
 // exits, regardless of the order.
 //
-// The rules: docs/internals/semantics.md#rolling-updates
+// The rules: docs/reference/semantics.md#rolling-updates
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

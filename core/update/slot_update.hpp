@@ -4,7 +4,7 @@
 // (enum Mark). rolling.cpp, the only user, keeps the set of slots for each flag, and reads a slot
 // again only when it has changed or one of its timers expires.
 //
-// The rules: docs/internals/semantics.md#rolling-updates
+// The rules: docs/reference/semantics.md#rolling-updates
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

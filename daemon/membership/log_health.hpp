@@ -1,4 +1,4 @@
-// Handles a manager's raft log becoming unwritable or unreadable (see docs/internals/storage.md).
+// Handles a manager's raft log becoming unwritable or unreadable (see docs/reference/disk-failures.md).
 //
 // After a failed write the log refuses all further writes, and only data acknowledged before it is
 // reliable. So the Manager is closed as if it had crashed, and the log is reloaded from disk after

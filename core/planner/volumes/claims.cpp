@@ -9,7 +9,7 @@
 // oldest unused ones are ever deleted (docs/internals/decisions/0067). A slot's claims are derived from its
 // tasks' rows, so it may be checked any number of times.
 //
-// The rules: docs/internals/semantics.md#local-volumes
+// The rules: docs/reference/semantics.md#local-volumes
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <map>

@@ -8,7 +8,7 @@
 // owner exits or gets its stop signal, the sidecar is interrupted, as in a shutdown. The leader then
 // replaces it without counting a failure, and the replacement joins the next owner.
 //
-// The rules: docs/internals/semantics.md#sidecars
+// The rules: docs/reference/semantics.md#sidecars
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <utility>

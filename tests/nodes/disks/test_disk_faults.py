@@ -1,6 +1,6 @@
 """The disk of a manager's raft log fails, hangs, tears and flips bits: first with one manager, then with three.
 
-Each test checks what docs/internals/storage.md promises: the manager's log messages and `info`, its recovery, and how long writes
+Each test checks what docs/reference/disk-failures.md promises: the manager's log messages and `info`, its recovery, and how long writes
 stall. No acknowledged write may be lost, and no container may be affected. Faults in a running daemon come from
 tests/support/fakes/disk, via LD_PRELOAD. Files are corrupted only after their daemon is killed.
 

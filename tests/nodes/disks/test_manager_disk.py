@@ -1,4 +1,4 @@
-"""Fills a manager's disk, first nearly and then completely, and frees it again: see docs/internals/storage.md.
+"""Fills a manager's disk, first nearly and then completely, and frees it again: see docs/reference/disk-failures.md.
 
 Node 1's data is on a small ext4, which a large file next to the log fills. No acknowledged write may be lost.
 

@@ -1,7 +1,7 @@
 // What must hold in a cluster, whatever happens to it.
 //
 // The checks see each committed state beside the one before, and all that reaches an agent. They
-// share no code with the planner: they restate docs/internals/semantics.md. This class has those about nodes:
+// share no code with the planner: they restate docs/reference/semantics.md. This class has those about nodes:
 //   - A healthy node is never declared down. A node is healthy unless a fault has hit the node
 //     itself or its way to the leader, and no heartbeat of it has been answered since that fault
 //     ended.

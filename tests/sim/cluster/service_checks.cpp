@@ -101,7 +101,7 @@ Status check_slots(const Decision& decision, const Slots& slots) {
 }
 
 // A node that is down can't report that a task has ended, and the managers wait only a minute for
-// that report (docs/internals/semantics.md#restarts). In both cases the node waits for the port itself.
+// that report (docs/reference/semantics.md#restarts). In both cases the node waits for the port itself.
 Status check_host_port(const Decision& decision, const TaskRow& task) {
   const auto has_port = [&](const TaskRow& one) {
     return !one->ended() && !decision.after.spec_of(*one)->task.host_ports.empty() &&

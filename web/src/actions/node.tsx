@@ -22,7 +22,7 @@ function argumentFor(node: Node): string {
 const some = (names: string[]) =>
   names.sort(naturally).slice(0, TASKS_NAMED).join(", ") + (names.length > TASKS_NAMED ? " and others" : "");
 
-/** What a drain does to the replicas whose data is on the node (docs/internals/semantics.md#local-volumes). */
+/** What a drain does to the replicas whose data is on the node (docs/reference/semantics.md#local-volumes). */
 function LocalVolumes({ node }: { node: Node }) {
   const claims = useGet<{ Volume: string; Node: string; User: string }[]>("/skep/v1/volume-nodes");
   const labelled = useGet<Inspected<ServiceSpec>[]>(`/services?${filters({ label: ["skep.volumes"] })}`);
