@@ -57,6 +57,7 @@ foreach(driver runtime-containerd net-bridge net-cni net-vxlan lb-ebpf lb-ipvs v
   target_compile_definitions(${driver} PRIVATE SKEP_VERSION="${SKEP_VERSION}")
 endforeach()
 if(SKEP_TESTS)
+  add_subdirectory(sdk/examples)  # after lib/, whose conformance kit tests them
   add_subdirectory(tests)
 endif()
 

@@ -32,6 +32,3 @@ include(cmake/skep_add_plugin.cmake)
 
 add_subdirectory(os)
 add_subdirectory(net)
-if(SKEP_TESTS)
-  add_subdirectory(examples)
-endif()
