@@ -111,6 +111,7 @@ def moves_back(old, new):
 def stand_in(program, script):
     """On every node, `script` runs before the real program."""
     run("install", "-D", "/dev/stdin", STAND_INS / program, input=f'#!/bin/sh\n{script}\nexec {shutil.which(program)} "$@"\n')
+    run("cp", "-au", "/usr/local/sbin/.", STAND_INS)  # with_bundled.sh may have put programs there
     for node in all_nodes():
         node.run("mount --bind", STAND_INS, "/usr/local/sbin")
     yield

@@ -23,7 +23,9 @@ lay_packages() {
     fi
     cp /etc/{hosts,hostname,resolv.conf} etc/
     mount -t overlay -o lowerdir=/etc,upperdir=etc,workdir=work overlay /etc
+    mkdir -p sbin && mount --bind /usr/local/sbin sbin  # with_bundled.sh has mounted programs there
     mount -t overlay -o lowerdir=usr:/usr overlay /usr
+    mount --bind sbin /usr/local/sbin
     source "$3"
     hide_other_software  # again, because the overlays show what isolated.sh has hidden
     mount -t tmpfs log /var/log' - "$tree/out" "$2" "$tree/tests/support/hide.sh"
