@@ -65,7 +65,7 @@ struct TaskCondition {
 
 // A task's conditions. Most tasks have none. A returned pointer is valid until the next change.
 struct Conditions {
-  // At most one of each kind, the most important first. Only the codec should write it directly.
+  // At most one of each kind, the most important first. set() keeps that order.
   std::vector<TaskCondition> all{};
   bool operator==(const Conditions&) const = default;
 
