@@ -104,7 +104,8 @@ def test_the_routes_for_https_keep_their_fields(node, tmp_path):
 @pytest.mark.endurance
 def test_a_copied_data_folder_and_a_snapshot_are_read(new_cluster, tmp_path):
     recording = tmp_path / "recording.tar"
-    run(sys.executable, "-B", __file__, recording, env=os.environ | {"SKEP": os.environ.get("SKEP_EARLIER", SKEP)})
+    earlier = {"SKEP": os.environ.get("SKEP_EARLIER", SKEP), "PYTHONPATH": os.pathsep.join(sys.path)}
+    run(sys.executable, "-B", __file__, recording, env=os.environ | earlier)
     old, new = new_cluster(2, "--no-cluster")
     old.playground("crash")
     shutil.rmtree(old.folder / "data")
