@@ -121,7 +121,7 @@ file(GLOB scripts CONFIGURE_DEPENDS unit/*_test.py)
 foreach(script ${scripts})
   string(REGEX REPLACE ".*/(.*)_test\\.py$" "\\1" name ${script})
   add_test(NAME ${name} COMMAND ${Python3_EXECUTABLE} -B ${script})
-  set_tests_properties(${name} PROPERTIES LABELS tidy)
+  set_tests_properties(${name} PROPERTIES LABELS tidy SKIP_RETURN_CODE 77)
 endforeach()
 # Fails if a generated page of the manual is stale.
 add_test(NAME reference
