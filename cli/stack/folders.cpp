@@ -140,11 +140,12 @@ class ProjectFolder {
     return nodes;
   }
 
-  // The image's name, followed by its digest if the managers store it.
+  // The image's name, followed by its digest if a manager has it.
   Result<std::string> stored_image() const {
     SKEP_TRY_ASSIGN(const Json images, daemon_.get(kStoredImagesPath));
     for (const Json& image : images) {
-      if (text_at(image, "/Name") == name_ && !flag_at(image, "/Replaced"))
+      if (text_at(image, "/Name") == name_ && !flag_at(image, "/Replaced") &&
+          integer_at(image, "/Copies") > 0)
         return name_ + "@" + text_at(image, "/Digest");
     }
     return name_;
@@ -277,6 +278,12 @@ Status send_folders(const Daemon& daemon, const compose::Project& project,
       return fail(ErrorKind::invalid,
                   "--refill takes a writable path with files, as the Compose file has it, not '" +
                       given + "'");
+    // A missing file stands for an empty one, which must not replace data.
+    SKEP_TRY_ASSIGN(const compose::Disk::Entry source, LocalDisk().inspect(path));
+    if (source.kind == compose::Disk::Entry::Kind::missing)
+      return fail(ErrorKind::invalid, upload->shown +
+                                          " doesn't exist here, so --refill would erase its data; "
+                                          "put the file there, or an empty one to start afresh");
     folders.at(upload->shown).refills = true;
   }
   SKEP_TRY_ASSIGN(const std::string filter,
