@@ -19,7 +19,7 @@ skep_library(skep_playground
     playground/network.cpp playground/node.cpp playground/node_config.cpp playground/node_init.cpp
     playground/playground.cpp playground/process.cpp playground/registry.cpp
   LINK skep_model skep_engine_client
-  PRIVATE_LINK CLI11::CLI11 nlohmann_json::nlohmann_json LibArchive::LibArchive
+  PRIVATE_LINK skep_driver_harness CLI11::CLI11 nlohmann_json::nlohmann_json LibArchive::LibArchive
     OpenSSL::Crypto Threads::Threads)
 # Tests run this script from the tree. The playground has it as a string.
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS playground/ceph_store.sh)
@@ -75,10 +75,6 @@ skep_library(skep_cli_stack
     stack/builds.cpp stack/image_files.cpp stack/folder_archive.cpp stack/folders.cpp
   LINK skep_cli_features skep_cli_commands skep_compose PRIVATE_LINK nlohmann_json::nlohmann_json LibArchive::LibArchive OpenSSL::Crypto)
 
-skep_library(skep_cli_backup
-  SOURCES backup/commands.cpp backup/job.cpp backup/repository.cpp backup/restic.cpp backup/restore.cpp backup/save.cpp
-  LINK skep_cli_commands PRIVATE_LINK nlohmann_json::nlohmann_json)
-
 skep_library(skep_cli_import
   SOURCES import/commands.cpp import/plan.cpp import/secrets.cpp import/take_over.cpp
   LINK skep_cli_commands PRIVATE_LINK nlohmann_json::nlohmann_json)
@@ -100,5 +96,5 @@ target_include_directories(skep_cli_machine PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/
 
 add_executable(skep main.cpp)
 target_include_directories(skep PRIVATE ${CMAKE_SOURCE_DIR})
-target_link_libraries(skep PRIVATE skep_cli_backup skep_cli_import skep_cli_machine skep_cli_stack skep_cli_commands skep_playground)
+target_link_libraries(skep PRIVATE skep_cli_import skep_cli_machine skep_cli_stack skep_cli_commands skep_playground)
 skep_warnings(skep)

@@ -27,7 +27,6 @@ int main(int argc, char** argv) {
   add_context_commands(root, daemon);
   add_swarm_commands(root, daemon);
   add_snapshot_commands(root, daemon);
-  add_backup_commands(root, daemon);
   add_node_commands(root, daemon);
   add_machine_commands(root, daemon);
   add_service_commands(root, daemon);

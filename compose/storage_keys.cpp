@@ -106,8 +106,13 @@ std::set<std::string> local_volumes_in(const Json& spec) {
   for (const Json& mount : value_at(spec, "/TaskTemplate/ContainerSpec/Mounts")) {
     const Json& driver = value_at(mount, "/VolumeOptions/DriverConfig");
     const std::string name = mount.value("Source", "");
-    const bool local = driver.is_null() || model::is_local({driver.value("Name", ""),
-                                                            driver.value("Options", Variables())});
+    const Json& labels = value_at(mount, "/VolumeOptions/Labels");
+    model::VolumeDriverConfig config;
+    if (!driver.is_null())
+      config = {driver.value("Name", ""), driver.value("Options", Variables())};
+    const bool local =
+        model::storage_of(config, labels.is_null() ? Variables() : labels.get<Variables>()) ==
+        model::Storage::local;
     if (mount["Type"] == "volume" && local && !name.empty() &&
         (name.find("{{") == name.npos || is_per_replica(name)))
       names.insert(name);

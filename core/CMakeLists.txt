@@ -21,7 +21,7 @@ skep_library(skep_model
 add_subdirectory(model/codec)
 add_subdirectory(raft)
 set(SKEP_HEADERS store)
-foreach(module store allocator orchestrator scheduler dispatcher identity update endpoints probes health backup images status)
+foreach(module store allocator orchestrator scheduler dispatcher identity update endpoints probes health images status)
   add_subdirectory(${module})
 endforeach()
 
@@ -30,10 +30,9 @@ skep_library(skep_planner
     requests/feature_level.cpp requests/file_requests.cpp requests/image_requests.cpp requests/network_requests.cpp
     requests/job_requests.cpp requests/node_claims.cpp requests/recovery.cpp requests/requests.cpp requests/rollout_requests.cpp
     requests/stack_plans.cpp requests/stack_requests.cpp requests/user_requests.cpp requests/volume_requests.cpp
-    planner/restore_plan.cpp
     planner/addresses.cpp planner/data_paths.cpp planner/deadlines.cpp planner/dependencies.cpp planner/evictions.cpp
     planner/feature_level.cpp planner/node_keys.cpp planner/placement.cpp planner/planner.cpp planner/restarts.cpp
     planner/groups.cpp planner/root_rotation.cpp planner/schedules.cpp planner/services.cpp planner/updates.cpp
-    planner/volumes/attachments.cpp planner/volumes/claims.cpp planner/volumes/leases.cpp
+    planner/volumes/attachments.cpp planner/volumes/claims.cpp planner/volumes/leases.cpp planner/volumes/records.cpp
   LINK skep_update skep_identity skep_orchestrator skep_scheduler skep_dispatcher skep_store_codec
-       skep_allocator skep_backup skep_store skep_model)
+       skep_allocator skep_store skep_model)

@@ -21,5 +21,5 @@ set(SKEP_HEADERS leader)
 target_link_libraries(skepd PRIVATE skep_store skep_planner skep_rpc skep_manager skep_async skep_codec skep_docker_json
   skep_membership skep_api skep_daemon_features ${SKEP_SYSTEMD} ${SKEP_JEMALLOC})
 skep_warnings(skepd)
-# skepd starts these from its own folder, and skep-archive from that of the drivers.
-add_dependencies(skepd skep-archive skep-dns skep-plugin-host skep-ports skep-socket)
+# skepd starts these from its own folder, and skep-archive and the features' jobs from that of the drivers.
+add_dependencies(skepd skep-archive skep_feature_jobs skep-dns skep-plugin-host skep-ports skep-socket)

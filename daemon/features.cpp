@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/features.hpp"
 
+#include "features/backup/feature.hpp"
 #include "features/https/feature.hpp"
 
 namespace skep {
@@ -9,6 +10,7 @@ namespace skep {
 const std::vector<const DaemonFeature*>& daemon_features() {
   static const std::vector<const DaemonFeature*> all = {
       &https::kDaemon,
+      &backup::kDaemon,
   };
   return all;
 }

@@ -16,8 +16,12 @@ class io_context;
 }
 namespace skep::api {
 class Exposition;
+struct Context;
 struct Route;
 }  // namespace skep::api
+namespace skep::async {
+class CoroutineGroup;
+}
 namespace skep::manager {
 class LeaderClient;
 class Queue;
@@ -56,6 +60,8 @@ struct DaemonFeature {
   void (*add_metrics)(api::Exposition& out, const store::View& view) = nullptr;
   // Called on each manager when it starts, whether it leads or not.
   std::unique_ptr<ManagerWork> (*start_on_manager)(const ManagerParts& parts) = nullptr;
+  // Called on every node when its API starts. Starts coroutines in `group`, which ends with the API.
+  void (*start_with_api)(api::Context& context, async::CoroutineGroup& group) = nullptr;
   std::span<const ShippedImage> images{};
 };
 

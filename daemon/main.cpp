@@ -113,8 +113,8 @@ api::Options api_options(const base::Config& config, const std::string& hostname
   options.listen = config.api_listen;
   options.bridge_pools = config.bridge_pools;
   options.names = config.api_names;
-  options.own_client = {membership::sibling_program("skep"), "--host",
-                        "unix://" + config.api_socket};
+  options.programs_dir = membership::program_among_plugins("");
+  options.admin_socket = config.api_socket;
   return options;
 }
 

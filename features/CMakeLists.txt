@@ -1,5 +1,6 @@
 # Each folder here is a feature. The .cpp files in its rules/, daemon/ and cli/ become three libraries, so it needs no
-# build file. A program takes from them only what its list of features names.
+# build file. A program takes from them only what its list of features names. The files in its job/, if
+# it has one, become the program skep-NAME, which is installed beside the drivers for skepd to start.
 link_libraries(fmt::fmt)
 find_package(nlohmann_json REQUIRED)
 if(SKEP_COVERAGE)
@@ -17,6 +18,7 @@ set(cli_uses skep_cli_commands nlohmann_json::nlohmann_json)
 foreach(part rules daemon cli)
   add_library(skep_all_feature_${part} INTERFACE)
 endforeach()
+add_custom_target(skep_feature_jobs)
 file(GLOB headers CONFIGURE_DEPENDS */feature.hpp)
 foreach(header ${headers})
   cmake_path(GET header PARENT_PATH folder)
@@ -36,6 +38,18 @@ foreach(header ${headers})
       string(APPEND entries "&${name}::kRules, ")
     endif()
   endforeach()
+  file(GLOB sources CONFIGURE_DEPENDS ${folder}/job/*.cpp)
+  if(sources)
+    set(SKEP_HEADERS ${cli_headers})
+    list(REMOVE_ITEM sources ${folder}/job/main.cpp)
+    skep_library(skep_${name}_job SOURCES ${sources} LINK ${own_rules} ${cli_uses})
+    add_executable(skep-${name} ${folder}/job/main.cpp)
+    target_link_libraries(skep-${name} PRIVATE skep_${name}_job)
+    target_link_options(skep-${name} PRIVATE -Wl,--as-needed)
+    set_target_properties(skep-${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${SKEP_PLUGIN_OUTPUT_DIRECTORY})
+    skep_warnings(skep-${name})
+    add_dependencies(skep_feature_jobs skep-${name})
+  endif()
 endforeach()
 
 # Tests of the core link skep_test_features: a list of all features' rules, without their other parts.

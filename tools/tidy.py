@@ -36,10 +36,10 @@ LAYER_0 = "(base|templates|model|rules)/"
 LAYERS = [
     (r"(?!features/|tests/|(daemon|cli)/features\.cpp)", r"features/", "only a program's list of features may name one"),
     (r"(daemon|cli)/features\.cpp", r"features/(?!\w+/feature\.hpp)", "a list needs only each feature's feature.hpp"),
-    (r"features/\w+/rules/", r"(compose|daemon|cli|sdk|lib|plugins|tests|skep)/|features/\w+/(daemon|cli)/",
+    (r"features/\w+/rules/", r"(compose|daemon|cli|sdk|lib|plugins|tests|skep)/|features/\w+/(?!rules/|feature\.hpp)",
      "a feature's rules are as pure as the core"),
-    (r"features/\w+/daemon/", r"(cli|plugins|tests)/|features/\w+/cli/|skep/", "this part of a feature belongs to skepd"),
-    (r"features/\w+/cli/", r"(daemon|plugins|tests)/|features/\w+/daemon/", "this part of a feature belongs to skep"),
+    (r"features/\w+/daemon/", r"(cli|plugins|tests)/|features/\w+/(cli|job)/|skep/", "this part of a feature belongs to skepd"),
+    (r"features/\w+/(cli|job)/", r"(daemon|plugins|tests)/|features/\w+/daemon/", "this part of a feature is a client of skepd"),
     (r"features/\w+/feature\.hpp", r".", "the lists include this file, so it only declares the feature's parts"),
     (r"compose/", rf"(daemon|cli|sdk|lib|plugins|tests)/|core/(?!{LAYER_0})|fstream", "compose does no I/O, and knows only the model"),
     (r"core/", r"(compose|daemon|cli|sdk|lib|plugins|tests|skep)/", "core must not depend on higher layers"),
@@ -91,6 +91,7 @@ HEAVY_ALLOWED = {
     "sdk/include/skep/cpp/driver.hpp": "header-only for authors; in skepd only drivers/client.cpp includes it",
     "lib/conformance/outcome.hpp": "only cases include it, and they need JSON; other code uses kit.hpp",
     "daemon/api/docker_json/field_table.hpp": "templates over JSON, used inside that folder only",
+    "features/backup/json.hpp": "templates over JSON, used by that feature's adapters only",
 }
 
 # Files that may use the JSON library's parser. They read what skep or its user has written on the same machine.
@@ -138,7 +139,7 @@ FORBIDDEN_CODE = [
     (r"\bsteady_clock\b", DAEMON, r"daemon/base/clock\.", "time comes from daemon/base/clock.hpp"),
     (r"\b(class|struct)\s+\w+(Manager|Helper|Helpers|Util|Utils)\b", EVERYWHERE, None, "the name is too vague"),
     (r"\bcatch \(\.\.\.\) \{\s*\}", EVERYWHERE, None, "a swallowed exception"),
-    (r"\b(steady_clock|random_device|getenv|this_thread|time)\b\s*(::|\(|\{)", PURE, None,
+    (r"\b(steady_clock|random_device|getenv|this_thread)\b\s*(::|\(|\{)|\btime\s*\(", PURE, None,
      "core takes time and randomness as arguments"),
     (r"\bstd::(thread|mutex|jthread|atomic|ifstream|ofstream|filesystem)\b", PURE, None, "core does no I/O"),
     (r"\b(WARN|SKIP|SUCCEED)\(", r"tests/", None, "a test that can't check calls skip() of tests/unit/skip.hpp"),
@@ -349,7 +350,7 @@ def check_words(path):
 
 # The adapters of sources that give only text. Each turns that text into types.
 FOREIGN_TEXT = {
-    "cli/backup/restic.cpp": "restic",
+    "features/backup/job/restic.cpp": "restic",
     "cli/client/http.cpp": "dockerd",
     "cli/client/registry_login.cpp": "Docker's credential helpers",
     "cli/client/ssh.cpp": "ssh",
@@ -565,7 +566,7 @@ def check_dead_files(paths):
                 named.add(os.path.normpath(word[1:] if word.startswith("/") else os.path.join(folder, word)))
     included = {name.rsplit("/", 1)[-1] for path in paths if path.endswith(CPP) for _, _, name in includes(path)}
     for path in paths:
-        if path.endswith((".cpp", ".c")) and path not in named and not re.fullmatch(r"features/\w+/(rules|daemon|cli)/\w+\.cpp", path):
+        if path.endswith((".cpp", ".c")) and path not in named and not re.fullmatch(r"features/\w+/(rules|daemon|cli|job)/\w+\.cpp", path):
             report(path, 1, "unused file: no CMakeLists.txt names it")
         if path.endswith((".hpp", ".h")) and not path.startswith(("sdk/", "cmake/")) and path.rsplit("/", 1)[-1] not in included:
             report(path, 1, "unused file: nothing includes it")

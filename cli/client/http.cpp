@@ -21,10 +21,7 @@ namespace http = boost::beast::http;
 constexpr size_t kKeptBodyBytesMax = 256 * 1024 * 1024;  // some 200 000 tasks
 constexpr size_t kHeadersMax = 256;
 constexpr uint32_t kHeadBytesMax = 100 * 1024;  // also for a chunk's size, and for trailers
-// An upload is aborted if its input yields no data for this long. The daemon has timed out by then,
-// and `volume restore` must end so that the tasks that it has stopped can start again.
-constexpr std::chrono::minutes kUploadSilence{2};
-constexpr char kBadUpload[] = "the input can't be read, or was silent for two minutes";
+constexpr char kBadUpload[] = "the input can't be read, or was silent for minutes";
 
 bool same_name(std::string_view a, std::string_view b) {
   return model::lower_case(a) == model::lower_case(b);
@@ -77,6 +74,7 @@ HttpCall::HttpCall(Connection connection, std::string_view host, Method method,
       parser_(std::make_unique<Parser>()),
       body_(body),
       body_file_(options.body_file),
+      body_silence_(options.body_silence),
       deadline_(deadline_after(options.timeout)) {
   parser_->header_limit(kHeadBytesMax);
   parser_->body_limit(UINT64_MAX);
@@ -121,7 +119,7 @@ Status HttpCall::transfer() {
   }
   if (body_file_ < 0 || !connection_.wants_more()) return connection_.advance(deadline_);
   pollfd input[] = {{body_file_, POLLIN, 0}};
-  const Deadline silence = deadline_after(kUploadSilence);
+  const Deadline silence = deadline_after(body_silence_);
   SKEP_TRY(connection_.advance(std::min(deadline_, silence), input));
   if (input[0].revents == 0)
     return Deadline::clock::now() < silence ? Status() : fail(ErrorKind::invalid, kBadUpload);

@@ -36,6 +36,9 @@ struct RequestOptions {
   std::chrono::milliseconds timeout{60'000};
   // A descriptor from which a POST's body is read, until its end. Negative: none.
   int body_file = -1;
+  // The upload is aborted if that file yields no data for this long. The daemon has timed out by
+  // then, and `volume restore` must end so that the tasks that it has stopped can start again.
+  std::chrono::minutes body_silence{2};
 };
 
 // Receives the next chunk of a streamed response, on the calling thread. Returning `false` ends the
@@ -74,6 +77,7 @@ class HttpCall {
   std::unique_ptr<Parser> parser_;
   std::string_view body_;  // what isn't queued yet
   int body_file_;          // negative after its end
+  std::chrono::minutes body_silence_;
   Deadline deadline_;
 };
 

@@ -22,6 +22,7 @@
 #include "core/base/printable.hpp"
 #include "core/base/text.hpp"
 #include "core/model/limits.hpp"
+#include "core/rules/local_volumes.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::cli {
@@ -35,10 +36,6 @@ constexpr std::chrono::minutes kLeaseWaitMax{15};  // allows for a slow shutdown
 // How often to renew a volume lease, which reserves volumes while they are copied. This is 1/6 of
 // the lease's duration, so the lease survives if a few renewals fail during a leader election.
 constexpr std::chrono::seconds kLeaseRenewal{5};
-// While the CLI is blocked writing backup data, it renews its reservation of the volumes (the
-// lease) only this many times, which covers two minutes. More would be useless: by then the node
-// has aborted the stalled transfer.
-constexpr int kRenewalsDuringWrite = std::chrono::minutes(2) / kLeaseRenewal;
 
 // Renews the lease that reserves volumes for a backup, restore or move, until `stop` is requested.
 // If a renewal fails or `renewals_left` runs out, the lease expires, and VolumeLease::end() reports
@@ -60,6 +57,7 @@ void warn_of(const std::string& text) {
 // and settings filled in. Returns it unchanged if there is no such volume. Any thread.
 Result<VolumeSite> examined(VolumeSite site) {
   using enum VolumeSite::Kind;
+  if (model::names_a_bind(site.name)) return site;
   const Result<Json> volume = site.daemon.get("/volumes/" + url_escape(site.name));
   if (!volume && volume.error().kind == ErrorKind::not_found) return site;
   if (!volume) return fail(volume.error().kind, model::printable(volume.error().message));
@@ -139,7 +137,16 @@ Result<VolumeSite> search_volume_nodes(const VolumeSite& own,
 VolumeSite::Kind volume_kind(const Json& volume) {
   using enum VolumeSite::Kind;
   if (value_at(volume, "/ClusterVolume").is_object()) return cluster;
-  if (text_at(volume, "/Driver") != "local" || value_at(volume, "/Options").contains("device"))
+  const auto texts = [&](const char* path) {
+    model::Labels all;
+    for (const auto& one : value_at(volume, path).items())
+      all[one.key()] = text_at(one.value(), "");
+    return all;
+  };
+  const bool is_global = text_at(volume, "/Scope") == "global";
+  if (model::storage_of({text_at(volume, "/Driver"), texts("/Options")}, texts("/Labels"),
+                        is_global ? model::Storage::shared : model::Storage::local) !=
+      model::Storage::local)
     return shared;
   return value_at(volume, "/Labels").contains("skep.spare-copy") ? spare : local;
 }
@@ -220,8 +227,8 @@ VolumeLease::VolumeLease(Daemon manager, std::string id, Connection keeper)
       renewals_left_(std::make_unique<std::atomic<int>>(INT_MAX)),
       renewer_(&renew_lease, std::move(keeper), renewals_left_.get()) {}
 
-Status VolumeLease::during(const std::function<Status()>& write) const {
-  *renewals_left_ = kRenewalsDuringWrite;
+Status VolumeLease::during(const std::function<Status()>& write, std::chrono::minutes stall) const {
+  *renewals_left_ = static_cast<int>(stall / kLeaseRenewal);
   Status written = write();
   *renewals_left_ = INT_MAX;
   return written;

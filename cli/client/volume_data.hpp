@@ -24,7 +24,7 @@ struct VolumeSite {
     missing,
     spare,  // a copy that a move has left behind
     local,
-    shared,   // belongs to a plugin, or mounts a device or a remote folder
+    shared,   // other nodes reach the same data, or it is a tmpfs
     cluster,  // requests go to the manager until a volume lease has chosen a node
   };
   Daemon daemon;
@@ -45,7 +45,7 @@ struct VolumeSite {
 // Returns the kind of `volume`, which is an object of the Engine API.
 VolumeSite::Kind volume_kind(const Json& volume);
 
-// Looks the volume `name` up on `node`, which is a host name or an id.
+// Looks the volume `name` up on `node`, which is a host name or an id. A bind's path counts as missing.
 Result<VolumeSite> volume_on(const Daemon& manager, const std::string& node,
                              const std::string& name);
 enum class VolumeAccess : uint8_t { read, write };
@@ -82,10 +82,11 @@ class VolumeLease {
   // volumes' new node as `moved_to`; the tasks that were stopped for the move then restart there.
   // Fails if the lease was already lost, for example because it expired.
   Status end(const std::string& moved_to = "") const;
-  // Calls `write`, which outputs backup data and may block, as on a full pipe. If it blocks for two
-  // minutes, this lease on the volumes is no longer renewed, so that they don't stay reserved
-  // forever.
-  Status during(const std::function<Status()>& write) const;
+  // Calls `write`, which outputs backup data and may block, as on a full pipe. If it blocks for
+  // `stall`, this lease on the volumes is no longer renewed, so that they don't stay reserved
+  // forever. The default is the time after which the node has aborted a stalled backup.
+  Status during(const std::function<Status()>& write,
+                std::chrono::minutes stall = std::chrono::minutes(2)) const;
 
  private:
   VolumeLease(Daemon manager, std::string id, Connection keeper);

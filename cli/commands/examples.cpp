@@ -153,6 +153,8 @@ skep volume prune
 skep volume release --force disk
 # Replace a volume's data with a backup
 skep volume restore --stop --replace data data.tar.zst
+# Do without a volume whose node is lost, so that backups are complete again
+skep volume forget data@node2
 # Delete a volume and its data
 skep volume rm data
 # Grow a cluster volume
@@ -180,27 +182,6 @@ skep secret inspect db-password
 skep secret ls --filter name=db
 # Remove a secret that no service uses
 skep secret rm db-password
-
-# Back up to a bucket every night
-skep backup init --password-file password.txt --env-file s3.env s3:s3.example.com/backups
-# Change the schedule and the retention
-skep backup init --schedule '30 2 * * * Europe/Berlin' --keep daily=14,monthly=12
-# Make a backup now
-skep backup run
-# List the backups in the cluster's repository
-skep backup ls
-# Put the newest backup of a volume in the place of its data
-skep backup restore --volume shop_db --replace
-# Bring everything back, on a new cluster
-skep backup restore --all --password-file password.txt --env-file s3.env s3:s3.example.com/backups
-# See which volumes are saved, and how
-skep backup volumes
-# Download and verify everything in the repository
-skep backup check --read-data
-# See the settings, and when the next backup is due
-skep backup inspect
-# Make no more backups; those in the repository stay
-skep backup off
 
 # Let Alice deploy services; give her the file alice.dockercontext
 skep user add --role deploy alice

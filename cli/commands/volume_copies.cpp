@@ -24,6 +24,7 @@
 #include "cli/values.hpp"
 #include "core/base/printable.hpp"
 #include "core/base/text.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::cli {
 namespace {
@@ -158,6 +159,35 @@ Status check_movable(const VolumeSite& site) {
               "volume " + site.name + " isn't a local volume, and only those are moved");
 }
 
+// A move creates the volume with the settings that its node reports, and a worker could name any
+// folder or disk of the target. So a driver or options need the word of the managers, or of the target.
+Status confirm_settings(const Daemon& daemon, VolumeSite& from, const VolumeSite& to) {
+  const auto driver_in = [](const Json& settings) {
+    const Json& options = value_at(settings, "/DriverOpts");
+    return std::pair(text_at(settings, "/Driver"),
+                     options.is_object() ? nlohmann::json(options) : nlohmann::json::object());
+  };
+  const auto reported = driver_in(parse_json<Json>(from.settings));
+  if (reported.first == "local" && reported.second.size() == reported.second.count("size"))
+    return {};
+  SKEP_TRY_ASSIGN(const Json records, daemon.get("/skep/v1/volume-records?node=" + from.node +
+                                                 "&name=" + url_escape(from.name)));
+  SKEP_TRY_ASSIGN(const VolumeSite there, volume_on(daemon, to.node, from.name));
+  const auto recorded = driver_in(records.empty() ? Json() : records.front());
+  if (reported == recorded || reported == driver_in(parse_json<Json>(there.settings))) return {};
+  // A node reports a driver by its own name, and the record may have the name from skepd.toml.
+  if (!recorded.first.empty() && recorded.first != "local" && reported.first != "local" &&
+      reported.second == recorded.second) {
+    Json settings = parse_json<Json>(from.settings);
+    settings["Driver"] = recorded.first;
+    from.settings = compact(settings);
+    return {};
+  }
+  return fail(ErrorKind::conflict, "the managers don't know how volume " + from.name +
+                                       " was made; first create it on " + to.hostname +
+                                       " with the same driver and options");
+}
+
 // Asks the manager which volumes must move together. Returns a request to reserve those volumes on
 // the source node and to stop the tasks that use them. `from` is the URL query parameter that names
 // the source node.
@@ -176,9 +206,10 @@ Result<std::vector<MovingVolume>> check_move(const Daemon& daemon, const VolumeL
   std::vector<MovingVolume> volumes;
   VolumeRead all;
   for (const std::string& name : wish.volumes) {
-    SKEP_TRY_ASSIGN(const VolumeSite from, volume_on(daemon, wish.node, name));
+    SKEP_TRY_ASSIGN(VolumeSite from, volume_on(daemon, wish.node, name));
     if (!from.exists()) continue;  // the volume was removed while its service had no task
     SKEP_TRY(check_movable(from));
+    SKEP_TRY(confirm_settings(daemon, from, to));
     const auto no_archive = [](std::string_view) { return Status(); };
     SKEP_TRY_ASSIGN(const VolumeRead size, read_volume(from, "measure?users=refuse-standalone",
                                                        no_archive, CopyBar(name, 0)));
@@ -311,6 +342,35 @@ Result<int> move_volume(const Daemon& daemon, const CopyOptions& options,
   return 0;
 }
 
+// Drops the record's rows for NAME@NODE, or those of NAME that are lost.
+Result<int> forget_volume(const Daemon& daemon, const std::string& argument) {
+  const size_t sign = argument.rfind('@');
+  const std::string name = argument.substr(0, sign);
+  const std::string node = sign == argument.npos ? "" : argument.substr(sign + 1);
+  const std::string path = "/skep/v1/volume-records?name=" + url_escape(name);
+  SKEP_TRY_ASSIGN(Json rows, name.empty() ? Json::array() : daemon.get(path));
+  auto& list = rows.get_ref<Json::array_t&>();
+  std::erase_if(list, [&](const Json& row) {
+    return !node.empty() && text_at(row, "/Hostname") != node && text_at(row, "/Node") != node;
+  });
+  // A machine that has joined again has its old host name, and perhaps a new volume of that name.
+  const auto is_there = [](const Json& row) { return text_at(row, "/State") != "lost"; };
+  const auto is_local = [](const Json& row) { return !flag_at(row, "/Shared"); };
+  if (!std::ranges::all_of(list, is_there) || (node.empty() && std::ranges::any_of(list, is_local)))
+    std::erase_if(list, is_there);
+  if (list.empty()) {
+    return fail(ErrorKind::not_found, "the managers have no record of " +
+                                          std::string(node.empty() ? "a lost volume " : "") +
+                                          argument + "; see `skep backup volumes`");
+  }
+  for (const Json& row : list) {
+    SKEP_TRY(daemon.del(path + "&node=" + text_at(row, "/Node")));
+    say("Forgot " + name + " of " + text_at(row, "/Hostname") +
+        ". No file was deleted, and later backups won't have it.");
+  }
+  return 0;
+}
+
 }  // namespace
 
 void add_volume_copy_commands(const Command& group, const Daemon& daemon) {
@@ -336,6 +396,8 @@ void add_volume_copy_commands(const Command& group, const Daemon& daemon) {
   restore.flag("--replace", options.replace, "Delete the data that it has");
   add("move", "VOLUME NODE", &move_volume, "Move a local volume and its tasks to another node")
       .flag("--no-copy", options.no_copy, "Its node is lost: use the volume that NODE has");
+  group.command("forget", "Give up a lost volume, or stop saving a bound folder", "VOLUME[@NODE]")
+      .run([&daemon](const Strings& arguments) { return forget_volume(daemon, arguments[0]); });
 }
 
 }  // namespace skep::cli

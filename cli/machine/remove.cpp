@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/client/contexts.hpp"
+#include "cli/commands/stored_images.hpp"
 #include "cli/machine/cluster_lock.hpp"
 #include "cli/machine/commands.hpp"
 #include "cli/output/terminal.hpp"
@@ -27,9 +28,8 @@ Status check_volumes(const Daemon& manager, const Node& node, const Options& opt
     return fail(ErrorKind::precondition, "its volumes can't be listed (" + volumes.error().message +
                                              "): bring it back, or pass --abandon-volumes");
   }
-  SKEP_TRY_ASSIGN(const Json claims, manager.get("/skep/v1/volume-nodes"));
-  SKEP_TRY_ASSIGN(const Json tasks, read_tasks(manager, node));
-  const Strings names = volumes_at_stake(node, *volumes, claims, tasks);
+  SKEP_TRY_ASSIGN(const Json records, manager.get("/skep/v1/volume-records?node=" + node.id));
+  const Strings names = volumes_at_stake(records, *volumes);
   if (names.empty()) return {};
   return fail(ErrorKind::precondition, "it has local volumes or writable bind mounts (" +
                                            short_list(names) +
@@ -101,6 +101,20 @@ Status drain(const Daemon& manager, Machine& machine, const Node& node) {
   return machine.wait_until([&] { return is_vacated(manager, node); });
 }
 
+// Fails while a stored image may be only on this node. The managers check that too, but they wait
+// only briefly, and not for an unreachable node. Its copies aren't counted in the list.
+Status has_no_last_copy(const Daemon& manager, const Node& node) {
+  if (!node.is_manager) return {};
+  SKEP_TRY_ASSIGN(const Json images, manager.get(kStoredImagesPath));
+  for (const Json& image : images) {
+    if (integer_at(image, "/Copies") != (node.is_reachable ? 1 : 0)) continue;
+    return fail(ErrorKind::busy, "it may have the only copy of the stored image " +
+                                     text_at(image, "/Name") +
+                                     ": push that image again, or pass --force");
+  }
+  return {};
+}
+
 // Demotes the node if it is a manager, and waits until it is a worker. The quorum needn't be
 // checked here, because the managers refuse a demotion that would break it.
 Status demote(const Daemon& manager, Machine& machine, const Node& node) {
@@ -146,6 +160,7 @@ struct Removal {
       return leave_and_uninstall(machine);
     }
     if (last_node.empty() && node.is_ready) SKEP_TRY(await_replacements(machine, node, before));
+    if (!force) SKEP_TRY(machine.wait_until([&] { return has_no_last_copy(manager, node); }));
     SKEP_TRY(machine.expect([&] { return lock.renew(); }));
     // Remove the node from the CLI context before demoting it. If the context still pointed at a
     // demoted manager, the user couldn't run this command again after a failure.

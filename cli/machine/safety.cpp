@@ -8,6 +8,7 @@
 #include <nlohmann/json.hpp>
 #include <tuple>
 
+#include "cli/client/volume_data.hpp"
 #include "cli/values.hpp"
 #include "core/base/text.hpp"
 #include "core/rules/local_volumes.hpp"
@@ -107,33 +108,22 @@ Status is_healthy(const Health& now, const Health& start, OldProblems old) {
   return {};
 }
 
-std::vector<std::string> volumes_at_stake(const Node& node, const Json& volumes, const Json& claims,
-                                          const Json& tasks) {
+std::vector<std::string> volumes_at_stake(const Json& records, const Json& volumes) {
   std::vector<std::string> names;
+  for (const Json& record : records) {
+    const std::string name = text_at(record, "/Name");
+    if (model::names_a_bind(name) && text_at(record, "/State") != "lost") names.push_back(name);
+  }
+  // Volumes can be made and removed on the node itself, so its list says which exist.
   for (const Json& volume : array_at(volumes, "/Volumes")) {
-    const std::string type = text_at(volume, "/Options/type");
-    const bool is_elsewhere = text_at(volume, "/Scope") == "global" || type.starts_with("nfs") ||
-                              type == "cifs" ||
-                              value_at(volume, "/Labels").contains("skep.spare-copy");
-    if (!is_elsewhere && type != "tmpfs") names.push_back(text_at(volume, "/Name"));
-  }
-  for (const Json& claim : claims) {
-    const std::string name = text_at(claim, "/Volume");
-    if (text_at(claim, "/Node") == node.id && name.starts_with('/') &&
-        std::ranges::count(names, name) == 0)
+    const std::string name = text_at(volume, "/Name");
+    const auto record = std::find_if(records.begin(), records.end(), [&](const Json& one) {
+      return text_at(one, "/Name") == name;
+    });
+    const VolumeSite::Kind kind = volume_kind(volume);
+    if (record == records.end() ? kind == VolumeSite::Kind::local
+                                : !flag_at(*record, "/Shared") && kind != VolumeSite::Kind::shared)
       names.push_back(name);
-  }
-  // Only the binds of a Compose file that was written for one machine have claims.
-  for (const Json& task : tasks) {
-    for (const Json& mount : array_at(task, "/Spec/ContainerSpec/Mounts")) {
-      if (text_at(mount, "/Type") != "bind" || flag_at(mount, "/ReadOnly")) continue;
-      const std::string path = text_at(mount, "/Source");
-      // Tools bind the folder of all volumes to inspect it, but a path below it holds data.
-      constexpr std::string_view kVolumesFolder = "/var/lib/docker/volumes/";
-      const bool is_data =
-          model::is_data_path(path) || (path.starts_with(kVolumesFolder) && path != kVolumesFolder);
-      if (is_data && std::ranges::count(names, path) == 0) names.push_back(path);
-    }
   }
   return names;
 }

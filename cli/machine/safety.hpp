@@ -54,10 +54,8 @@ enum class OldProblems : uint8_t { count, ignore };
 // only running task.
 Status is_healthy(const Health& now, const Health& start, OldProblems old);
 
-// Lists the volumes and bind-mounted folders whose data may exist only on this node. `volumes` is the
-// node's response to /volumes. `claims` and `tasks` are a manager's responses to /skep/v1/volume-nodes
-// and to /tasks for this node. Tasks that have ended count too, because their data is still there.
-std::vector<std::string> volumes_at_stake(const Node& node, const Json& volumes, const Json& claims,
-                                          const Json& tasks);
+// Lists the volumes and bind-mounted folders whose data may exist only on this node. `records` is a
+// manager's response to /skep/v1/volume-records for the node, and `volumes` is the node's to /volumes.
+std::vector<std::string> volumes_at_stake(const Json& records, const Json& volumes);
 
 }  // namespace skep::cli::machine

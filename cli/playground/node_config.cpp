@@ -107,7 +107,8 @@ Status write_node_config(const Layout& layout, const Node& node) {
   SKEP_TRY(write_file(mirror / "hosts.toml", hosts_toml(layout)));
   std::string config = skepd_toml(layout, node);
   if (layout.settings.ceph) config += rbd_toml(layout);
-  if (layout.settings.shared_volumes) config += shared_volumes_toml(layout);
+  if (layout.settings.shared_volumes)
+    config = "shared_volume_drivers = [\"rexray\"]\n" + config + shared_volumes_toml(layout);
   return write_file(node.skepd_config(), config);
 }
 

@@ -26,6 +26,7 @@
 #include "cli/playground/process.hpp"
 #include "cli/playground/registry.hpp"
 #include "core/base/result.hpp"
+#include "lib/conformance/child.hpp"
 #include "sdk/os/files.hpp"
 
 namespace skep::cli::playground {
@@ -290,6 +291,16 @@ void say_what_next(const Layout& layout, const UpOptions& options) {
 
 Status remove_known_files(const Layout& layout) {
   std::error_code error;
+  const std::string dir = fs::canonical(layout.settings.dir, error).string();
+  if (error)
+    return fail(ErrorKind::internal, layout.settings.dir.string() + ": " + error.message());
+  // The nodes' mounts have ended with them, so any other holds files that aren't the playground's.
+  SKEP_TRY_ASSIGN(const std::vector<std::string> mounts, conformance::mounts_below(dir));
+  for (const std::string& mount : mounts) {
+    if (mount == dir) continue;
+    return fail(ErrorKind::busy,
+                mount + " is a mount, whose files would be deleted; unmount it, and try again");
+  }
   for (const Node& node : layout.nodes()) fs::remove_all(node.dir, error);
   fs::remove_all(layout.bin_dir(), error);
   fs::remove_all(layout.plugin_dir(), error);

@@ -3,9 +3,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include <array>
+#include <map>
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "core/base/ids.hpp"
@@ -13,34 +12,50 @@
 
 namespace skep::model {
 
-// The values of the label skep.backup, from the weakest to the strongest. The label may also have a
-// command after kBackupCommandPrefix.
-inline constexpr std::array<std::string_view, 4> kBackupMethods = {"off", "live", "pause", "stop"};
-inline constexpr std::string_view kBackupCommandPrefix = "exec:";
+// How long a run has paused or stopped a service. Of several nodes, the longest counts.
+struct BackupPause {
+  std::string service;
+  Nanoseconds duration{};
+  bool operator==(const BackupPause&) const = default;
+};
 
-// Says what an unfinished restore means, and how to end it. `options` select its backup and volumes.
-inline std::string unfinished_restore_advice(const std::string& options) {
-  return "no task starts on the restore's volumes until it is finished. If it is interrupted, "
-         "repeat it with " +
-         options +
-         ", or accept a mix of old and restored data with `skep backup restore --abandon`";
-}
+// One attempt to make a backup.
+struct BackupRun {
+  WallTime started_at{};
+  WallTime ended_at{};
+  std::string backup{};  // the ID of the backup that it has left; empty: none
+  bool complete = false;
+  uint64_t bytes = 0;     // of that backup's volumes
+  std::string failure{};  // empty if nothing has failed
+  bool operator==(const BackupRun&) const = default;
+};
+
+// A volume's copy in the newest backup.
+struct BackupCopy {
+  std::string key;  // names the volume; see backup::Item::key()
+  WallTime time{};  // the moment whose data it has
+  uint64_t bytes = 0;
+  bool lacked_room = false;  // its node had no room for a staging copy, so the pause was long
+  bool operator==(const BackupCopy&) const = default;
+};
 
 // A part of the cluster's row, so only managers have it.
 struct Backups {
-  uint64_t revision = 0;   // counts the changes; see backup::replace()
+  uint64_t revision = 0;   // counts the changes; see backup::request_for()
   std::string location{};  // of the repository, as restic names it; empty: backups are off
   std::string access{};    // secret: the JSON with the repository's password and keys
   NodeId folder_node{};    // if the repository is a folder, the manager that has it
   std::string schedule{};  // see parse_schedule()
   std::string keep{};      // the retention: "daily=7,weekly=4"
   ScheduleState times{};
-  NodeId running_on{};      // the manager that is making a backup
-  WallTime succeeded_at{};  // the end of the last complete backup
-  std::string failure{};    // why the last run failed; empty if it didn't
-  // The services' volumes that the last run has chosen by the label of the volume itself, which
-  // only its node knows.
-  std::vector<std::string> labelled{};
+  NodeId running_on{};                // the manager that is making a backup
+  std::string progress{};             // of that backup, for people; up to a minute old
+  WallTime succeeded_at{};            // the end of the last complete backup
+  std::vector<BackupRun> runs{};      // the last few, the newest last
+  std::vector<BackupPause> pauses{};  // of the last run that left a backup
+  std::vector<BackupCopy> copies{};   // of that backup, up to a limit
+  // Maps the id of a lost node to that of the node that a restore has put in its place.
+  std::map<std::string, std::string> substitutes{};
   bool operator==(const Backups&) const = default;
 };
 

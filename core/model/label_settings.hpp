@@ -63,12 +63,6 @@ inline constexpr std::string_view kOnDrainLabel = "skep.on-drain";
 // cron's five fields or a word such as `@daily`, and then a time zone, by default UTC.
 // Example: skep.schedule="30 3 * * mon-fri Europe/Berlin"
 inline constexpr std::string_view kScheduleLabel = "skep.schedule";
-// Service label: Has `skep backup` save the service's volumes. During the copy, their containers are
-// frozen (`pause`), are stopped (`stop`) or go on running (`live`). `exec:COMMAND` is like `live`,
-// but first runs the command in the container. `off` says that the data needs no backup. A single
-// volume can have this label too.
-// Example: skep.backup=pause
-inline constexpr std::string_view kBackupLabel = "skep.backup";
 
 enum class VolumePolicy : uint8_t {
   pin,   // the slot waits for that node

@@ -93,6 +93,9 @@ struct NodeDescription {
   std::string presence_token{};
   // The disk with skep's data has long stopped answering (core/dispatcher/dead_disk.hpp).
   bool disk_is_dead = false;
+  // The names and ids of the volume drivers whose volumes are the same on all nodes. Only a
+  // manager is believed.
+  std::vector<std::string> shared_drivers{};
   bool operator==(const NodeDescription&) const = default;
 };
 

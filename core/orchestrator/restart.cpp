@@ -8,6 +8,7 @@
 #include "core/orchestrator/versions.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/modes.hpp"
+#include "core/store/volume_records.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::orchestrator {
@@ -49,7 +50,7 @@ bool has_local_data(const store::View& view, const Task& task) {
   const auto is_local = [&](const model::Mount& mount) {
     if (std::ranges::count(status.nonlocal_volumes, mount.source) > 0) return false;
     if (mount.type == model::MountType::bind) return !mount.read_only && !status.binds_files_only;
-    return model::may_be_local(mount) && !store::volume_named(view, mount.source);
+    return store::may_be_local(view, mount) && !store::volume_named(view, mount.source);
   };
   return !status.anonymous_volumes.empty() ||
          std::ranges::any_of(view.spec_of(task)->task.container.mounts, is_local);

@@ -82,5 +82,6 @@ std::unique_ptr<Module> make_services(model::IdSource& ids);
 std::unique_ptr<Module> make_updates(model::IdSource& ids);
 std::unique_ptr<Module> make_volume_claims(size_t unused_kept = kUnusedClaimsKept);
 std::unique_ptr<Module> make_volume_leases(model::IdSource& ids);
+std::unique_ptr<Module> make_volume_records();
 
 }  // namespace skep::planner

@@ -36,7 +36,8 @@ void Module::start(const store::View& view) {
 // creates are placed in the planner's next iteration.
 Modules standard_modules(model::IdSource& ids, model::FindTimeZone find_zone) {
   Modules modules;
-  modules.push_back(make_volume_claims());  // first, while an ended task is still wanted
+  modules.push_back(make_volume_records());
+  modules.push_back(make_volume_claims());  // early, while an ended task is still wanted
   modules.push_back(make_evictions(ids));
   modules.push_back(make_restarts(ids));
   modules.push_back(make_services(ids));

@@ -57,6 +57,15 @@ std::map<std::string, std::string> used_images(const store::View& view, ImageUse
   return used;
 }
 
+std::set<std::string> used_digests(const store::View& view, ImageUse use) {
+  std::set<std::string> digests;
+  for (const auto& used : used_images(view, use)) {
+    if (const auto* stored = find_stored_image(view.cluster()->images, used.first))
+      digests.insert(stored->digest);
+  }
+  return digests;
+}
+
 // Whether one of `images` has both the name and the digest of `reference` (NAME@DIGEST).
 bool has_under_its_name(const std::vector<model::StoredImage>& images,
                         const std::string& reference) {
@@ -151,11 +160,7 @@ Status add_stored_image(store::Draft& draft, const model::StoredImage& image) {
         model::familiar_image_name(image.name) +
             " was changed during this push; repeat the push if it is still the same version");
   }
-  std::set<std::string> needed;
-  for (const auto& use : used_images(draft, ImageUse::present_or_rollback)) {
-    if (const auto* stored = find_stored_image(cluster.images, use.first))
-      needed.insert(stored->digest);
-  }
+  const std::set<std::string> needed = used_digests(draft, ImageUse::present_or_rollback);
   std::erase_if(cluster.images, [&](const model::StoredImage& stored) {
     return (stored.replaced && !image.replaced && !needed.contains(stored.digest)) ||
            (stored.name == image.name && stored.digest == image.digest);
@@ -206,6 +211,49 @@ Status remove_stored_image(store::Draft& draft, const std::string& reference, Im
     }
   }
   draft.put(std::move(cluster));
+  return {};
+}
+
+std::set<std::string> lost_images(const store::View& view, const HeldImages& held) {
+  const store::Row<model::Cluster> cluster = view.cluster();
+  std::vector<model::StoredImage> lost = cluster->images;
+  for (const auto& one : held) {
+    std::erase_if(
+        lost, [&](const model::StoredImage& image) { return one.second.contains(image.digest); });
+  }
+  std::set<std::string> used, names;
+  if (std::ranges::any_of(lost, &model::StoredImage::replaced))
+    used = used_digests(view, ImageUse::present);
+  for (const model::StoredImage& image : lost) {
+    if (!image.replaced || used.contains(image.digest))
+      names.insert(model::familiar_image_name(image.name));
+  }
+  return names;
+}
+
+Status check_other_copies(const store::View& view, model::NodeId leaving, const HeldImages& held) {
+  const auto remains = [&](const model::Node& other) {
+    return other.id != leaving && other.spec.role == model::NodeRole::manager;
+  };
+  const store::Row<model::Node> node = view.node(leaving);
+  if (!node || !node->manager || !view.first<model::Node>(remains)) return {};
+  const auto own = held.find(leaving);
+  if (own == held.end() && node->manager->reachability == model::Reachability::unreachable)
+    return {};
+  std::set<std::string> kept;
+  for (const auto& [id, digests] : held) {
+    if (const store::Row<model::Node> other = view.node(id); other && remains(*other))
+      kept.insert(digests.begin(), digests.end());
+  }
+  const store::Row<model::Cluster> cluster = view.cluster();
+  for (const model::StoredImage& image : cluster->images) {
+    const bool may_have = own == held.end() || own->second.contains(image.digest);
+    if (!may_have || kept.contains(image.digest)) continue;
+    return fail(ErrorKind::busy,
+                "no other manager has the stored image " + model::familiar_image_name(image.name) +
+                    " yet; try again when `skep image ls --cluster` shows a second copy, or remove "
+                    "the image");
+  }
   return {};
 }
 

@@ -11,6 +11,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -59,5 +61,16 @@ enum class ImageUse : uint8_t {
 // Removes all builds of NAME, or only the build NAME@DIGEST. Errors: invalid, not_found, conflict
 // (a service uses the image; the message names it).
 Status remove_stored_image(store::Draft& draft, const std::string& reference, ImageUse spared);
+
+// The digests of the images that each manager has in full. One that gave no answer is left out.
+using HeldImages = std::map<model::NodeId, std::set<std::string>>;
+
+// The names of the images that no manager has. A replaced build counts only while it is in use.
+std::set<std::string> lost_images(const store::View& view, const HeldImages& held);
+
+// Fails with `busy` if the manager `leaving` may have an image that no remaining manager has. An
+// unreachable manager may leave, because it may be lost for good. So may the last one, which has
+// nobody to wait for.
+Status check_other_copies(const store::View& view, model::NodeId leaving, const HeldImages& held);
 
 }  // namespace skep::requests

@@ -15,9 +15,6 @@
 namespace skep::requests {
 namespace {
 
-// Node label: Gives the node this name in the cluster, whatever its machine calls itself.
-// Example: skep.hostname=db1
-constexpr const char* kHostnameLabel = "skep.hostname";
 // Users can name a node by a prefix of its id, so a node may not take a host name that is a prefix
 // of another node's id. Names shorter than this are exempt, as they often match by chance.
 constexpr size_t kProtectedIdPrefixMin = 4;
@@ -39,6 +36,7 @@ bool drop_long_names(const model::Node& node, model::NodeDescription& claimed) {
     return driver.topology.size() > kTopologySegmentsMax || is_long(driver.name) ||
            is_long(driver.id) || is_long(driver.storage_node);
   });
+  dropped += std::erase_if(claimed.shared_drivers, is_long);
   dropped += std::erase_if(claimed.resources.generic, [&](const model::GenericResource& unit) {
     return is_long(unit.kind) || is_long(unit.name);
   });
@@ -166,6 +164,7 @@ void accept_description(const store::View& view, model::Node& node,
     messages.push_back(fmt::format("only the first {} {} are used", list.size(), what));
   };
   bound(claimed.standalone_volumes, "volumes of standalone containers");
+  bound(claimed.shared_drivers, "shared volume drivers");
   bound(claimed.cluster_drivers, "drivers of cluster volumes");
   claimed.hostname = granted_hostname(view, node, claimed.hostname, messages);
   std::string driver_refusal;

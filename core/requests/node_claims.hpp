@@ -15,6 +15,10 @@
 
 namespace skep::requests {
 
+// Node label: Gives the node this name in the cluster, whatever its machine calls itself.
+// Example: skep.hostname=db1
+inline constexpr char kHostnameLabel[] = "skep.hostname";
+
 // Copies `claimed`, the description that a node has sent of itself, into `node`, without the parts
 // that can't be accepted, such as another node's host name. If the node is ready, its status
 // message is set to say what was refused. Requires: `node` has its present address, and the

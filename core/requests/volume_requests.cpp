@@ -6,11 +6,13 @@
 #include <fmt/core.h>
 
 #include "core/allocator/capacity.hpp"
+#include "core/rules/features.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/mounts.hpp"
 #include "core/rules/system_objects.hpp"
 #include "core/rules/volume_steps.hpp"
 #include "core/store/transaction_codec.hpp"
+#include "core/store/volume_records.hpp"
 #include "core/store/volumes.hpp"
 #include "core/templates/template.hpp"
 
@@ -356,6 +358,54 @@ Status claim_volume(store::Draft& draft, model::VolumeClaim claim) {
   for (const store::Row<model::Node>& node : draft.nodes_by_name(claim.hostname))
     claim.node = node->id;
   draft.put(std::move(claim));
+  return {};
+}
+
+Status note_volume(store::Draft& draft, const model::VolumeNews& news) {
+  using Kind = model::VolumeNews::Kind;
+  using model::VolumeRecord;
+  const VolumeRecord& told = news.record;
+  SKEP_TRY(model::validate_data_name(told.name));
+  const model::VolumeRecordId id = model::record_id(told.node, told.name);
+  const store::Row<VolumeRecord> stored = draft.get(id);
+  if (news.kind == Kind::removed || news.kind == Kind::gone) {
+    if (!stored) return {};
+    VolumeRecord row = *stored;
+    if (news.kind == Kind::gone) {
+      if (row.state == VolumeRecord::State::confirmed) row.state = VolumeRecord::State::gone;
+      draft.put(std::move(row));
+      return {};
+    }
+    for (const store::Row<model::Task>& task : store::tasks_using(draft, row)) {
+      if (task->wanted() && !store::is_silent(draft, row.node))
+        return fail(ErrorKind::conflict, "service " + task->service_name + " uses " + row.name +
+                                             " on " + row.hostname + "; remove that mount first");
+    }
+    draft.erase(id);
+    return {};
+  }
+  const store::Row<model::Node> node = draft.node(told.node);
+  if (!node) return fail(ErrorKind::not_found, "node " + told.node.str() + " not found");
+  if (store::volume_named(draft, told.name)) return {};
+  VolumeRecord row =
+      stored ? *stored : VolumeRecord{.id = id, .name = told.name, .node = told.node};
+  // As on the node, an existing volume keeps its driver.
+  const bool is_new = !stored || stored->state != VolumeRecord::State::confirmed;
+  if (told.driver && (is_new || (!row.driver && news.kind == Kind::restored)))
+    row.driver = told.driver;
+  const model::Labels of_features = model::data_labels_in(told.labels);
+  for (const auto& [name, value] : told.labels) {
+    if (name == model::kSharedLabel || of_features.contains(name)) row.labels[name] = value;
+  }
+  const model::Storage storage =
+      store::storage_of(draft, row.driver.value_or(model::VolumeDriverConfig()), row.labels);
+  if (storage == model::Storage::memory) return {};
+  row.shared = storage == model::Storage::shared;
+  row.hostname = node->description.hostname;
+  row.state = VolumeRecord::State::confirmed;
+  row.filled |= news.kind != Kind::made;
+  if (row.mounts.empty()) row.mounts = told.mounts;
+  draft.put(std::move(row));
   return {};
 }
 

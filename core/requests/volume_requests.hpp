@@ -31,4 +31,9 @@ Status report_volume(store::Draft& draft, model::NodeId node, const model::Volum
 // A restore also gives the node, and then replaces any earlier record. Errors: invalid, conflict.
 Status claim_volume(store::Draft& draft, model::VolumeClaim claim);
 
+// Changes the record of a volume by what a manager has seen (model::VolumeNews). Ignores news of a
+// cluster volume or a tmpfs. Errors: invalid; not_found if the node is gone; conflict if the row is
+// to go while a task uses the volume.
+Status note_volume(store::Draft& draft, const model::VolumeNews& news);
+
 }  // namespace skep::requests

@@ -2,7 +2,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/rules/features.hpp"
 
+#include <algorithm>
+
 #include "core/base/printable.hpp"
+#include "core/rules/local_volumes.hpp"
 
 namespace skep::model {
 
@@ -23,6 +26,33 @@ std::vector<const FeatureLabel*> feature_labels_in(const Labels& service_labels)
     }
   }
   return found;
+}
+
+Labels data_labels_in(const Labels& labels) {
+  Labels found;
+  for (const FeatureLabel* label : feature_labels_in(labels)) {
+    if (label->validate_value) found.insert(*labels.find(std::string(label->name)));
+  }
+  return found;
+}
+
+Status validate_data_labels(const Labels& labels) {
+  for (const auto& [name, value] : labels) {
+    const FeatureLabel* label = find_feature_label(name);
+    Status valid = label && label->validate_value ? label->validate_value(value) : Status();
+    if (name == kSharedLabel && value != "true" && value != "false")
+      valid = fail(ErrorKind::invalid, "expected true or false");
+    if (valid) continue;
+    return fail(ErrorKind::invalid,
+                "Labels: label '" + name + "' is '" + value + "'; " + valid.error().message);
+  }
+  return {};
+}
+
+bool guards_data(const Labels& labels) {
+  return std::ranges::any_of(feature_labels_in(labels), [&](const FeatureLabel* label) {
+    return label->guards_data && label->guards_data(label_value(labels, label->name));
+  });
 }
 
 Status features_admit(const store::View& view, const ServiceSpec& spec,

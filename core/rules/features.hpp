@@ -9,6 +9,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <set>
 #include <span>
@@ -25,7 +26,6 @@ class View;
 }  // namespace skep::store
 namespace skep::planner {
 class Module;
-struct RestoreContext;
 }  // namespace skep::planner
 namespace skep::status {
 struct Problem;
@@ -43,6 +43,12 @@ struct FeatureLabel {
   // The TCP ports in the container that must listen before an update lets a task replace another.
   std::set<uint16_t> (*required_ports)(const Labels& service_labels) = nullptr;
   Nanoseconds drain_time{};  // the default of skep.drain-time is at least this long
+  // Set for a label *about data*: a mount or a volume may have it too, and the record of a volume
+  // keeps it. Validates its value, wherever it stands. Errors: invalid.
+  Status (*validate_value)(const std::string& value) = nullptr;
+  // Whether this value says that the data matters. The service's binds then tie it to their node,
+  // and the records of its volumes outlive their node.
+  bool (*guards_data)(const std::string& value) = nullptr;
 };
 
 // A write that only its feature understands. Any manager forwards it to the leader.
@@ -51,8 +57,19 @@ struct FeatureRequest {
   std::string data;     // for FeatureRules::apply; may hold secrets
 };
 
+// What a feature gets to plan its part of a whole restore into another cluster.
+struct RestoreContext {
+  const store::View& saved;  // the backup's state
+  const store::View& view;   // the present cluster's
+  WallTime now;
+  // Tells the user, in a sentence, what differs from the backup.
+  std::function<void(std::string)> note;
+  // If a placement constraint of `service` names a lost node, makes it name the substitute.
+  std::function<void(const std::string& service, std::string& constraint)> rewrite_constraint;
+};
+
 struct FeatureRules {
-  std::string_view name;  // of its folder, and of its check in `skep status`
+  std::string_view name;  // of its check in `skep status`, and in its requests
   std::span<const FeatureLabel> labels{};
   // Checks that a service may get `spec`, when it is created, updated or rolled back. The services
   // in `changing` get new specs in the same request, so their present ones don't count.
@@ -68,7 +85,7 @@ struct FeatureRules {
   std::string (*assess)(const store::View& view, WallTime now,
                         std::vector<status::Problem>& problems) = nullptr;
   // The requests that bring its state from a backup into a new cluster.
-  std::vector<FeatureRequest> (*restore)(const planner::RestoreContext& context) = nullptr;
+  std::vector<FeatureRequest> (*restore)(const RestoreContext& context) = nullptr;
 };
 
 // The features of this program. skepd defines this function in daemon/features.cpp. A program that
@@ -79,6 +96,12 @@ const std::vector<const FeatureRules*>& feature_rules();
 const FeatureLabel* find_feature_label(std::string_view name);
 // The features' labels that are among `service_labels`.
 std::vector<const FeatureLabel*> feature_labels_in(const Labels& service_labels);
+// Those of `labels` that are about data (FeatureLabel::validate_value).
+Labels data_labels_in(const Labels& labels);
+// Validates the labels about data among those of a service, a mount or a volume. Errors: invalid.
+Status validate_data_labels(const Labels& labels);
+// Whether one of `labels` says that the data matters (FeatureLabel::guards_data).
+bool guards_data(const Labels& labels);
 
 // Asks each feature whether a service may get `spec`. See FeatureRules::admit_service.
 Status features_admit(const store::View& view, const ServiceSpec& spec,

@@ -9,7 +9,9 @@
 #include <cctype>
 #include <cstdio>
 
+#include "core/base/text.hpp"
 #include "core/model/stack.hpp"
+#include "core/rules/features.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/mounts.hpp"
 #include "core/rules/task_templates.hpp"
@@ -51,10 +53,10 @@ VolumePolicy volume_policy(const ServiceSpec& spec) {
   return spec.settings.volume_policy.value_or(is_single ? VolumePolicy::pin : VolumePolicy::move);
 }
 
-bool must_stop_first(const ServiceSpec& spec) {
+bool must_stop_first(const ServiceSpec& spec, const IsLocal& is_local) {
   if (label_value(spec.labels, kVolumeOverlapLabel) == "allow") return false;
-  const auto writes_locally = [](const Mount& mount) {
-    return may_be_local(mount) && !mount.read_only;
+  const auto writes_locally = [&](const Mount& mount) {
+    return !mount.read_only && is_local(mount);
   };
   return keeps_anonymous_volumes(spec.labels) ||
          std::ranges::any_of(spec.task.container.mounts, writes_locally) ||
@@ -73,30 +75,48 @@ std::vector<std::string> shareable_volumes(const ServiceSpec& spec) {
   return names;
 }
 
-bool is_local(const VolumeDriverConfig& driver) {
-  return volume_driver_name(driver.name) == kLocalVolumeDriver &&
-         !driver.options.contains("device");
+Storage storage_of(const VolumeDriverConfig& driver, const Labels& volume_labels,
+                   Storage of_driver) {
+  if (const std::string given = label_value(volume_labels, kSharedLabel); !given.empty())
+    return given == "true" ? Storage::shared : Storage::local;
+  if (volume_driver_name(driver.name) != kLocalVolumeDriver) return of_driver;
+  const std::string type = label_value(driver.options, "type");
+  if (type == "tmpfs" || type == "ramfs") return Storage::memory;
+  if (type.empty() || !is_among(type, "nfs nfs4 cifs smb3 ceph glusterfs lustre beegfs"))
+    return Storage::local;
+  // A server at a loopback address is another one on each node.
+  const std::vector<std::string> options = split(label_value(driver.options, "o"), ',');
+  const bool is_loopback = std::ranges::any_of(options, [](const std::string& option) {
+    return option.starts_with("addr=127.") || option == "addr=localhost" || option == "addr=::1";
+  });
+  return is_loopback ? Storage::local : Storage::shared;
 }
 
 bool may_be_local(const Mount& mount) {
-  return mount.type == MountType::volume && !mount.source.empty() &&
-         (!mount.volume || !mount.volume->driver || is_local(*mount.volume->driver));
+  if (mount.type != MountType::volume || mount.source.empty()) return false;
+  return !mount.volume || storage_of(mount.volume->driver.value_or(VolumeDriverConfig()),
+                                     mount.volume->labels) == Storage::local;
 }
 
 bool is_data_path(const std::string& path) {
   const std::string folder = path + "/";
-  return !path.ends_with(".sock") &&
+  return path != "/" && !path.ends_with(".sock") &&
          std::ranges::none_of(kSystemPaths,
                               [&](std::string_view system) { return folder.starts_with(system); });
+}
+
+bool is_data_bind(const Mount& mount) {
+  return mount.type == MountType::bind && !mount.read_only && is_data_path(mount.source);
 }
 
 std::vector<std::string> data_binds(const TaskSpec& task, const Labels& service_labels) {
   std::vector<std::string> paths;
   for (const Mount& mount : task.container.mounts) {
-    if (mount.type != MountType::bind || mount.read_only) continue;
-    if (label_value(service_labels, kWrittenForLabel) != "machine") break;
-    if (is_data_path(mount.source)) paths.push_back(mount.source);
+    if (is_data_bind(mount)) paths.push_back(mount.source);
   }
+  if (!paths.empty() && label_value(service_labels, kWrittenForLabel) != "machine" &&
+      !guards_data(service_labels))
+    paths.clear();
   return paths;
 }
 
@@ -107,6 +127,14 @@ std::string mount_text(const std::string& text, const Task& task, const ServiceS
   placed.node = node->id;
   return expand_hostname(text, template_context(placed, spec.labels, node->description))
       .value_or("");
+}
+
+bool is_named_by_task(const std::string& source, const Task& task, const ServiceSpec& spec) {
+  if (!templates::is_template(source)) return false;
+  const Node node{.id = task.node};
+  Task next = task;
+  ++next.id.bits.low;
+  return mount_text(source, task, spec, &node) != mount_text(source, next, spec, &node);
 }
 
 bool has_volume_named_by_node(const Task& task, const ServiceSpec& spec) {
@@ -176,6 +204,10 @@ std::vector<std::string> anonymous_volumes_among(const Task& task, const Service
 
 VolumeClaimId claim_id(const Task& task, std::string_view volume) {
   return {{fnv1a(task.service_name + "." + task.slot.str()), fnv1a(volume)}};
+}
+
+VolumeRecordId record_id(NodeId node, std::string_view name) {
+  return {{node.bits.high ^ node.bits.low, fnv1a(name)}};
 }
 
 std::string move_warning(const VolumeClaim& claim) {

@@ -1,19 +1,20 @@
 // Determines which of a slot's volumes tie it to a node.
 //
-// A volume is *local* if it has a name, and its data is a folder that the local driver made. On any
-// other node the same name refers to a different volume. A volume whose options name a device (NFS,
-// CIFS, a bind, a tmpfs) isn't local. Pure; any thread.
+// A volume is *local* unless something says that it is shared: on any other node the same name then
+// refers to different data. That is the safe side. Taking a share for local costs a wait or a second
+// copy; taking three folders for one share loses data. Pure; any thread.
 //
 // The rules: docs/reference/semantics.md#local-volumes
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <functional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "core/base/result.hpp"
-#include "core/model/objects.hpp"
+#include "core/model/volume_record.hpp"
 
 namespace skep::model {
 
@@ -24,21 +25,36 @@ VolumePolicy volume_policy(const ServiceSpec& spec);
 
 // Whether updates and rollbacks to this spec are stop-first, whatever order it asks for. That is so
 // if its tasks write to a local volume, because two database servers on one volume corrupt it. The
-// label skep.volume-overlap=allow turns this protection off.
-bool must_stop_first(const ServiceSpec& spec);
+// label skep.volume-overlap=allow turns this protection off. `is_local` tells of a mount whether its
+// volume may be local, as store::may_be_local() does.
+using IsLocal = std::function<bool(const Mount&)>;
+bool must_stop_first(const ServiceSpec& spec, const IsLocal& is_local);
 
-// Whether a named volume that was created with these settings is local.
-bool is_local(const VolumeDriverConfig& driver);
-// Whether the mount is of a named volume that is local, judging by the mount's driver settings.
-// Only the node knows for sure: the volume may already exist there with other settings.
+// Volume label: Whether all nodes see the same files in this volume (`true`), or each has its own
+// (`false`). The default is `true` for NFS, CIFS and other network file systems, and for a driver
+// with the scope `global`.
+// Example: skep.shared=true
+inline constexpr std::string_view kSharedLabel = "skep.shared";
+
+// Where a volume keeps its files.
+enum class Storage : uint8_t { local, shared, memory };
+
+// The storage of a volume with this driver and these labels. `of_driver` is what the driver says of
+// all its volumes.
+Storage storage_of(const VolumeDriverConfig& driver, const Labels& volume_labels,
+                   Storage of_driver = Storage::local);
+// Whether the mount is of a named volume that is local, as far as the mount itself tells. Its
+// driver, or a volume that exists already, may still be shared: the volume's record knows that.
 bool may_be_local(const Mount& mount);
 
 // Whether a service might keep its data in a writable bind mount of this host path. False for
 // sockets, and for system paths such as /run.
 bool is_data_path(const std::string& path);
-// Returns the source paths of the writable bind mounts that may hold data. Empty unless the service
-// has the label skep.written-for=machine. Each such mount is treated as a local volume whose name
-// is its path (docs/internals/decisions/0098).
+// Whether the mount is a writable bind of a path that may hold data.
+bool is_data_bind(const Mount& mount);
+// Returns the source paths of the binds that tie a slot to a node. Those are all that may hold
+// data, if the service has the label skep.written-for=machine or one that guards its data. Each is
+// treated as a local volume whose name is its path (docs/internals/decisions/0098).
 std::vector<std::string> data_binds(const TaskSpec& task, const Labels& service_labels);
 inline bool names_a_bind(std::string_view volume) {
   return volume.starts_with('/');
@@ -49,8 +65,12 @@ inline bool names_a_bind(std::string_view volume) {
 std::string mount_text(const std::string& text, const Task& task, const ServiceSpec& spec,
                        const Node* node);
 
+// Whether `source`, the name in a mount, differs between two tasks of one slot on one node. No later
+// task can mount such a volume.
+bool is_named_by_task(const std::string& source, const Task& task, const ServiceSpec& spec);
+
 // Whether the name of one of the task's volumes depends on its node or its id, as
-// "data-{{.Node.Hostname}}" does. No claim records such a volume.
+// "data-{{.Node.Hostname}}" does. Such a volume ties no slot to a node.
 bool has_volume_named_by_node(const Task& task, const ServiceSpec& spec);
 
 // Lists the local volumes that `task` passes on to the next task in its slot, with templates
@@ -65,6 +85,10 @@ std::vector<std::string> slot_volumes(const Task& task, const ServiceSpec& spec)
 // `task`. That record need not exist. All such ids of one replica have the same upper half, so the
 // records are adjacent in the store. Never change this computation, because the ids are persisted.
 VolumeClaimId claim_id(const Task& task, std::string_view volume);
+
+// Computes the id of the record of the volume `name` on `node`, which need not exist. The records of
+// one node are adjacent in the store. Never change this computation, because the ids are persisted.
+VolumeRecordId record_id(NodeId node, std::string_view name);
 
 // Returns a warning that a replica has moved away from the node on which it used the local volume
 // `claim.volume`. Requires: `claim` records such a move.

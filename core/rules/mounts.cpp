@@ -160,6 +160,15 @@ std::string clean_path(std::string_view path) {
   return text.empty() ? "/" : text;
 }
 
+Status validate_data_name(std::string_view name) {
+  constexpr size_t kPathBytesMax = 4095;
+  if (!name.starts_with('/')) return validate_volume_name(name);
+  if (name.size() > 1 && name.size() <= kPathBytesMax && name.find('\0') == name.npos &&
+      clean_path(name) == name)
+    return {};
+  return fail(ErrorKind::invalid, "write a folder's path without '..', '//' or a final '/'");
+}
+
 Status validate_mounts(const std::vector<Mount>& mounts) {
   if (mounts.size() > kMountsMax) return refuse("more than 256 mounts");
   std::set<std::string> targets;

@@ -39,6 +39,8 @@ std::string volume_driver_name(std::string_view name);
 
 // Checks that `name` has 2 to 128 letters, digits, '_', '.' and '-', the first a letter or digit.
 Status validate_volume_name(std::string_view name);
+// Like validate_volume_name(), but also accepts the clean, absolute path of a bind.
+Status validate_data_name(std::string_view name);
 
 Status validate_mounts(const std::vector<Mount>& mounts);
 

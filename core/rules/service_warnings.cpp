@@ -43,7 +43,7 @@ std::string waits_for_log_server(const LogDriver& driver) {
 
 }  // namespace
 
-std::vector<std::string> service_warnings(const ServiceSpec& spec) {
+std::vector<std::string> service_warnings(const ServiceSpec& spec, const IsLocal& is_local) {
   std::vector<std::string> warnings;
   const bool chose_drain = spec.labels.contains(std::string(kDrainTimeLabel));
   if (traefik_routes_to_tasks(spec.labels) && !chose_drain && stops_all_at_once(spec)) {
@@ -61,7 +61,8 @@ std::vector<std::string> service_warnings(const ServiceSpec& spec) {
   const auto starts_first = [](const std::optional<UpdateConfig>& config) {
     return config && config->order == UpdateOrder::start_first;
   };
-  if ((starts_first(spec.update) || starts_first(spec.rollback)) && must_stop_first(spec)) {
+  if ((starts_first(spec.update) || starts_first(spec.rollback)) &&
+      must_stop_first(spec, is_local)) {
     warnings.emplace_back(
         "old tasks will stop before new ones start, despite the order start-first, because both "
         "would write to the same volume; if that is safe for this program (it isn't for a "

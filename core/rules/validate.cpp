@@ -54,7 +54,6 @@ constexpr std::array kKnownReservedLabels = {kProgressDeadlineLabel,
                                              kOnDrainLabel,
                                              kGroupLabel,
                                              kScheduleLabel,
-                                             kBackupLabel,
                                              kAnonymousVolumesLabel,
                                              kAddressLabel,
                                              std::string_view(kWrittenForLabel),
@@ -439,14 +438,6 @@ Result<Nanoseconds> drain_time(const Labels& service_labels) {
   return longest;
 }
 
-Status validate_backup_label(const Labels& labels) {
-  const auto label = labels.find(std::string(kBackupLabel));
-  if (label == labels.end() || std::ranges::count(kBackupMethods, label->second) > 0 ||
-      (label->second.starts_with(kBackupCommandPrefix) && label->second != kBackupCommandPrefix))
-    return {};
-  return refuse_label(*label, "expected pause, stop, live, off or exec:COMMAND");
-}
-
 Result<LabelSettings> parse_label_settings(const ServiceSpec& spec) {
   LabelSettings settings;
   SKEP_TRY_ASSIGN(settings.progress_deadline, progress_deadline(spec.labels));
@@ -455,9 +446,9 @@ Result<LabelSettings> parse_label_settings(const ServiceSpec& spec) {
   SKEP_TRY_ASSIGN(settings.volume_policy, parse_volume_policy(spec));
   SKEP_TRY_ASSIGN(settings.dependencies, parse_dependencies(spec.labels));
   SKEP_TRY(validate_group_label(spec));
-  SKEP_TRY(validate_backup_label(spec.labels));
+  SKEP_TRY(validate_data_labels(spec.labels));
   for (const Mount& mount : spec.task.container.mounts) {
-    if (mount.volume) SKEP_TRY(validate_backup_label(mount.volume->labels));
+    if (mount.volume) SKEP_TRY(validate_data_labels(mount.volume->labels));
   }
   const auto on_drain = spec.labels.find(std::string(kOnDrainLabel));
   settings.stays_on_drain = on_drain != spec.labels.end() && on_drain->second == "stay";

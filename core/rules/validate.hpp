@@ -78,7 +78,4 @@ Status validate_file_spec(const FileKind& kind, const FileSpec& spec);
 // Whether `text` names a Linux signal: "SIGTERM", "term", "15", "SIGRTMIN+3".
 bool is_signal(std::string_view text);
 
-// Checks the label skep.backup of a service or a volume, if it has one. Errors: invalid.
-Status validate_backup_label(const Labels& labels);
-
 }  // namespace skep::model

@@ -187,7 +187,8 @@ class SpecPass {
  private:
   std::optional<VolumeNode> volume_node_under_former_name(const Task& task) {
     for (const std::string& volume : model::slot_volumes(task, *demand_.spec)) {
-      const auto claim = nearest_claim(draft_, task, volume, budget_);
+      auto claim = nearest_claim(draft_, task, volume, budget_);
+      if (!claim && task.slot.number <= 1) claim = claim_on_filled(draft_, volume);
       if (!claim) continue;
       if (std::optional<VolumeNode> volume_node =
               inherited_volume_node(draft_, task, demand_, *claim))

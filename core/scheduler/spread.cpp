@@ -4,20 +4,20 @@
 
 #include <algorithm>
 
+#include "core/rules/local_volumes.hpp"
 #include "core/scheduler/groups.hpp"
 #include "core/scheduler/tunnels.hpp"
 
 namespace skep::scheduler {
 namespace {
 
-// Whether the mount may store data on the task's node. This is assumed for every volume except NFS
-// and CIFS volumes.
+// Whether the mount may store data on the task's node. This is assumed for every volume except a
+// network file system, or one whose label says so: a driver's shared volume may be a disk.
 bool may_have_data_there(const model::Task& task, const model::Mount& mount) {
   if (mount.type == model::MountType::bind)
     return !mount.read_only && !task.status.binds_files_only;
   if (!mount.volume || !mount.volume->driver) return mount.is_volume();
-  const std::string type = model::label_value(mount.volume->driver->options, "type");
-  return !type.starts_with("nfs") && type != "cifs";
+  return model::storage_of(*mount.volume->driver, mount.volume->labels) != model::Storage::shared;
 }
 
 struct Site {

@@ -208,12 +208,16 @@ Result<VolumeFit> with_group(const store::View& view, const Task& task, uint32_t
   return fail(ErrorKind::busy, "no volume of group " + group + " is free" + example);
 }
 
-// Fails if the task's service has had a local volume called `name`. Without this check, changing
-// only the volume's driver in a stack file would start the service on an empty cluster volume.
-Status check_no_local_data(const store::View& view, const Task& task, const std::string& name) {
+// Fails if the task's service has had a local volume called `name`, of another driver than `driver`.
+// Without this check, changing only the volume's driver in a stack file would start the service on an
+// empty cluster volume.
+Status check_no_local_data(const store::View& view, const Task& task, const std::string& name,
+                           const std::string& driver) {
   store::Row<model::VolumeClaim> found;
   view.each<model::VolumeClaim>([&](const store::Row<model::VolumeClaim>& claim) {
-    if (claim->volume == name && claim->service == task.service_name) found = claim;
+    if (claim->volume != name || claim->service != task.service_name) return;
+    const auto record = view.get(model::record_id(claim->node, name));
+    if (!record || !record->driver || record->driver->name != driver) found = claim;
   });
   if (!found) return {};
   return wait_because(name, "was a local volume on " + found->hostname +
@@ -269,6 +273,7 @@ Result<VolumeFit> VolumeChooser::fit(const Task& task) {
   const std::vector<model::Mount>& mounts = spec->task.container.mounts;
   VolumeFit fit;
   if (std::ranges::none_of(mounts, &model::Mount::is_volume) &&
+      std::ranges::none_of(mounts, &model::is_data_bind) &&
       !model::keeps_anonymous_volumes(spec->labels))
     return fit;
   fit.only = task.slot.node;
@@ -309,7 +314,7 @@ Result<store::Row<ClusterVolume>> VolumeChooser::volume_of(const Task& task,
   if (name.empty()) return wait_because(mount.source, unstable);
   if (!driver) return wait_because(name, "is not a cluster volume; create it with --scope");
   SKEP_TRY(store::check_new_volume_name(draft_, name));
-  SKEP_TRY(check_no_local_data(draft_, task, name));
+  SKEP_TRY(check_no_local_data(draft_, task, name, wanted));
   ClusterVolume volume{.id = {{task.id.bits.high ^ model::claim_id(task, name).bits.low,
                                task.id.bits.low ^ static_cast<uint64_t>(now_.unix_ns)}},
                        .spec = {name, driver->name, options.driver->options, options.labels}};

@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "core/store/tags.hpp"
+#include "core/store/volume_records.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::scheduler {
@@ -169,6 +170,19 @@ store::Row<model::VolumeClaim> nearest_claim(const store::View& view, const mode
     if (!found || claim->meta.version > found->meta.version) found = claim;
   }
   return found;
+}
+
+store::Row<model::VolumeClaim> claim_on_filled(const store::View& view, const std::string& volume) {
+  constexpr size_t kRecordsReadMax = 16;  // a name that is on more nodes is in use
+  if (view.tagged_ids(store::Kind::volume_record, store::name_tag(volume)).size() > kRecordsReadMax)
+    return nullptr;
+  auto records = store::records_named(view, volume);
+  std::erase_if(records, [&](const store::Row<model::VolumeRecord>& one) {
+    return !one->filled || one->shared || store::is_lost(view, *one);
+  });
+  if (records.size() != 1) return nullptr;
+  return std::make_shared<model::VolumeClaim>(model::VolumeClaim{
+      .volume = volume, .node = records[0]->node, .hostname = records[0]->hostname});
 }
 
 bool may_await_volume(const model::Task& task, const std::string& volume) {

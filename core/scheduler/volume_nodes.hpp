@@ -67,6 +67,10 @@ std::string obstacle_at(const store::Row<model::Node>& node, const std::string& 
 store::Row<model::VolumeClaim> nearest_claim(const store::View& view, const model::Task& task,
                                              const std::string& volume, store::Budget& budget);
 
+// If an administrator has filled the local volume `volume` on exactly one node, returns a claim of
+// no service on it. Otherwise returns null.
+store::Row<model::VolumeClaim> claim_on_filled(const store::View& view, const std::string& volume);
+
 // Whether the task may be waiting for this local volume to appear on its node. That happens on a
 // replacement machine: a new node with the host name of the node that had the volume.
 bool may_await_volume(const model::Task& task, const std::string& volume);

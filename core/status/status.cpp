@@ -6,7 +6,6 @@
 
 #include <tuple>
 
-#include "core/backup/backups.hpp"
 #include "core/base/text.hpp"
 #include "core/base/time_text.hpp"
 #include "core/identity/expiry.hpp"
@@ -64,8 +63,8 @@ class Assessment {
                          {Check::services, services()}, {Check::updates, updates()},
                          {Check::volumes, volumes()},   {Check::certificates, certificates()},
                          {Check::disks, disks()},       {Check::networks, networks()}};
+    lost_images();
     features();
-    if (std::string saved = backups(); !saved.empty()) report_.summaries[Check::backups] = saved;
     if (asks_only_managers(view_)) {
       for (const Check check : {Check::disks, Check::networks})
         report_.summaries[check] +=
@@ -274,44 +273,6 @@ class Assessment {
     }
   }
 
-  // Empty if backups are off and there are no volumes.
-  std::string backups() {
-    const store::Row<model::Cluster> cluster = view_.cluster();
-    if (!cluster) return "";
-    const model::Backups& state = cluster->backups;
-    const auto warn = [&](const std::string& what, const std::string& why) {
-      report_.problems.push_back({Level::warning, Check::backups, {}, what, why});
-    };
-    bool is_restoring = false;
-    view_.each<model::VolumeLease>([&](const store::Row<model::VolumeLease>& lease) {
-      if (!lease->lasting) return;
-      is_restoring = true;
-      warn("a restore is unfinished", model::unfinished_restore_advice(lease->purpose));
-    });
-    const std::set<std::string> uncovered = backup::uncovered(view_);
-    if (!uncovered.empty()) {
-      warn("no backup covers " + *uncovered.begin() +
-               (uncovered.size() > 1 ? fmt::format(" and {} more", uncovered.size() - 1) : ""),
-           state.location.empty()
-               ? "the label skep.backup has no effect until you run `skep backup init`"
-               : "`skep backup volumes` lists the data; keep it in a named volume and give its "
-                 "service the label "
-                 "skep.backup=pause, or skep.backup=off if it needs no backup");
-    }
-    if (state.location.empty())
-      return !is_restoring && backup::targets(view_).empty()
-                 ? ""
-                 : "off; `skep backup init` turns them on";
-    if (!state.failure.empty()) warn("the last backup failed", state.failure);
-    if (const std::string why = backup::why_overdue(state, facts_.now); !why.empty())
-      warn("a backup is overdue", why);
-    const std::string minute = model::time_text(state.succeeded_at).substr(0, 16);
-    return (state.succeeded_at
-                ? "the last complete one is from " + model::replace_all(minute, "T", " ") + " UTC"
-                : "none is complete yet") +
-           (state.running_on ? "; one is running" : "");
-  }
-
   std::string disks() {
     std::optional<std::pair<int64_t, std::string>> fullest;
     for (const store::Row<model::Node>& node : ready_) {
@@ -326,6 +287,19 @@ class Assessment {
     }
     if (!fullest) return "not known";
     return fmt::format("the fullest is at {} %, on {}", fullest->first, fullest->second);
+  }
+
+  void lost_images() {
+    const std::set<std::string>& names = facts_.lost_images;
+    if (names.empty()) return;
+    report_.problems.push_back(
+        {Level::warning,
+         Check::disks,
+         {},
+         "no reachable manager has the stored image " + *names.begin() +
+             (names.size() > 1 ? fmt::format(" and {} more", names.size() - 1) : ""),
+         "a node that lacks it can't start its tasks; push or deploy it again, or remove it with "
+         "`skep image rm --cluster`"});
   }
 
   std::string networks() {
@@ -366,7 +340,6 @@ std::string_view check_name(Check check) {
                                          "volumes", "certificates", "disks",    "networks"};
   static_assert(std::size(kNames) == static_cast<size_t>(Check::first_feature));
   const auto index = static_cast<size_t>(check);
-  if (check == Check::backups) return "backups";
   return index < std::size(kNames) ? kNames[index]
                                    : model::feature_rules().at(index - std::size(kNames))->name;
 }

@@ -10,6 +10,7 @@
 
 #include <array>
 #include <map>
+#include <set>
 
 #include "core/rules/modes.hpp"
 #include "core/store/view.hpp"
@@ -30,8 +31,7 @@ enum class Check : uint8_t {
   certificates,
   disks,
   networks,
-  first_feature,       // model::feature_rules() have this and the following numbers
-  backups = UINT8_MAX  // has a summary only if they are set up, or if the cluster has volumes
+  first_feature,  // model::feature_rules() have this and the following numbers
 };
 // The check's name in `skep status`, such as "quorum".
 std::string_view check_name(Check check);
@@ -73,6 +73,7 @@ struct Facts {
   model::WallTime now;
   model::NodeId leader;                               // none: this manager knows no leader
   std::map<model::NodeId, NodeHealth> node_health{};  // without the nodes that weren't asked
+  std::set<std::string> lost_images{};                // stored images that no manager has, by name
 };
 
 using model::TaskCounts;

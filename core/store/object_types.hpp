@@ -22,6 +22,7 @@
 #include "core/model/cluster_volume.hpp"
 #include "core/model/objects.hpp"
 #include "core/model/stack.hpp"
+#include "core/model/volume_record.hpp"
 
 namespace skep::proto {
 class Certificate;
@@ -37,6 +38,7 @@ class StackRevision;
 class Task;
 class VolumeClaim;
 class VolumeLease;
+class VolumeRecord;
 }  // namespace skep::proto
 
 namespace skep::store {
@@ -57,6 +59,7 @@ enum class Kind : uint8_t {
   stack_revision = 12,
   removed_node = 13,
   certificate = 14,
+  volume_record = 15,
 };
 
 // The traits of an object type T:
@@ -127,6 +130,9 @@ template <>
 struct ObjectType<model::VolumeClaim> : StoredAs<Kind::volume_claim, proto::VolumeClaim> {};
 
 template <>
+struct ObjectType<model::VolumeRecord> : StoredAs<Kind::volume_record, proto::VolumeRecord> {};
+
+template <>
 struct ObjectType<model::ClusterVolume> : StoredAs<Kind::volume, proto::ClusterVolume> {
   static const std::string& name(const model::ClusterVolume& row) { return row.spec.name; }
   static bool same_spec(const model::ClusterVolume& a, const model::ClusterVolume& b) {
@@ -154,7 +160,8 @@ struct ObjectTypeList {};
 using ObjectTypes =
     ObjectTypeList<model::Cluster, model::Network, model::Config, model::Secret, model::Certificate,
                    model::Node, model::RemovedNode, model::Service, model::StackRevision,
-                   model::VolumeClaim, model::VolumeLease, model::ClusterVolume, model::Task>;
+                   model::VolumeRecord, model::VolumeClaim, model::VolumeLease,
+                   model::ClusterVolume, model::Task>;
 
 template <class T>
 using IdOf = decltype(T::id);

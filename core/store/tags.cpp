@@ -49,6 +49,14 @@ std::string claim_tag(const std::string& volume, uint64_t slot) {
   return "slot " + std::to_string(slot) + " " + volume;
 }
 
+std::string mounted_by_tag(const std::string& service) {
+  return "mounted " + service;
+}
+
+std::string mounted_by_tag(const std::string& service, uint64_t slot, model::NodeId node) {
+  return mounted_by_tag(service) + " " + std::to_string(slot) + " " + node.str();
+}
+
 std::string hostname_suffix(model::NodeId id) {
   return "-" + id.str().substr(0, 6);
 }
@@ -134,6 +142,16 @@ Tags tags_of(const View&, const model::Certificate& certificate) {
 
 Tags tags_of(const View&, const model::VolumeClaim& claim) {
   return {claim_tag(claim.volume), claim_tag(claim.volume, claim.slot)};
+}
+
+Tags tags_of(const View&, const model::VolumeRecord& record) {
+  Tags tags = {name_tag(record.name)};
+  for (const model::ServiceMount& mount : record.mounts) {
+    tags.push_back(mounted_by_tag(mount.service));
+    if (mount.source.empty())
+      tags.push_back(mounted_by_tag(mount.service, mount.slot, record.node));
+  }
+  return tags;
 }
 
 }  // namespace skep::store

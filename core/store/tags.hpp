@@ -51,6 +51,10 @@ std::string tie_tag(const model::Tie& tie);
 // the slots with one number.
 std::string claim_tag(const std::string& volume);
 std::string claim_tag(const std::string& volume, uint64_t slot);
+// These return the index keys for finding the records of volumes that a service has mounted: all of
+// them, or the anonymous ones of one slot on one node. Records have a name_tag() too.
+std::string mounted_by_tag(const std::string& service);
+std::string mounted_by_tag(const std::string& service, uint64_t slot, model::NodeId node);
 
 // The leader uses the following index keys to check the names that a node reports for itself, such
 // as its host name, for conflicts (core/requests/node_claims.hpp). All of these keys ignore case.
@@ -80,6 +84,7 @@ Tags tags_of(const View& view, const model::Network& network);
 Tags tags_of(const View& view, const model::StackRevision& revision);
 Tags tags_of(const View& view, const model::Certificate& certificate);
 Tags tags_of(const View& view, const model::VolumeClaim& claim);
+Tags tags_of(const View& view, const model::VolumeRecord& record);
 template <class T>
 Tags tags_of(const View&, [[maybe_unused]] const T& row) {
   if constexpr (Named<T>) return {name_tag(ObjectType<T>::name(row))};

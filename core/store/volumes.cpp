@@ -65,9 +65,24 @@ std::vector<Row<model::VolumeClaim>> slot_claims(const View& view, const model::
   return claims;
 }
 
+bool is_named_after_node(const View& view, const model::Task& task,
+                         const model::VolumeClaim& claim) {
+  const Row<model::ServiceSpec> spec = view.spec_of(task);
+  const Row<model::Node> node = view.node(claim.node);
+  return node && std::ranges::any_of(spec->task.container.mounts, [&](const model::Mount& mount) {
+           return model::mount_text(mount.source, task, *spec, nullptr).empty() &&
+                  model::mount_text(mount.source, task, *spec, node.get()) == claim.volume;
+         });
+}
+
 std::vector<std::string> slot_volumes(const View& view, const model::Task& task) {
   const Row<model::ServiceSpec> spec = view.spec_of(task);
   std::vector<std::string> names = model::slot_volumes(task, *spec);
+  if (!task.slot.node && model::has_volume_named_by_node(task, *spec)) {
+    for (const Row<model::VolumeClaim>& claim : slot_claims(view, task)) {
+      if (is_named_after_node(view, task, *claim)) names.push_back(claim->volume);
+    }
+  }
   if (!model::keeps_anonymous_volumes(spec->labels)) return names;
   std::vector<std::string> claimed;
   for (const Row<model::VolumeClaim>& claim : slot_claims(view, task))
@@ -95,8 +110,9 @@ bool mounts_any_volume(const View& view, const model::Task& task,
   return std::ranges::any_of(task.volumes, is_named, &model::TaskVolume::name) ||
          !model::anonymous_volumes_among(task, *spec, names).empty() ||
          std::ranges::any_of(spec->task.container.mounts, [&](const model::Mount& mount) {
-           return mount.is_volume() &&
-                  is_named(model::mount_text(mount.source, task, *spec, node.get()));
+           if (mount.type == model::MountType::tmpfs) return false;
+           const std::string name = model::mount_text(mount.source, task, *spec, node.get());
+           return is_named(model::names_a_bind(name) ? model::clean_path(name) : name);
          });
 }
 
@@ -113,7 +129,9 @@ Status check_new_volume_name(const View& view, const std::string& name) {
   const auto check = [&](const Row<model::Service>& service, const model::Task& task) {
     const Row<model::ServiceSpec> spec = view.spec_of(*service);
     for (const model::Mount& mount : spec->task.container.mounts) {
-      if (model::may_be_local(mount) &&
+      const bool asks_for_cluster_volume =
+          mount.volume && mount.volume->driver && cluster_driver(view, mount.volume->driver->name);
+      if (model::may_be_local(mount) && !asks_for_cluster_volume &&
           model::mount_text(mount.source, task, *spec, nullptr) == name)
         user = service->name;
     }

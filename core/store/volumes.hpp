@@ -31,12 +31,18 @@ Row<model::Task> live_task(const View& view, const model::VolumeUser& user);
 // the slot no longer mounts. This is cheap: it reads no other slot's records.
 std::vector<Row<model::VolumeClaim>> slot_claims(const View& view, const model::Task& task);
 
-// The names of the local volumes that tie the task to a node: those from model::slot_volumes(), and
-// the anonymous volumes that it inherits from earlier tasks of its slot. Scans the slot's
-// VolumeClaim rows.
+// Whether `claim` is of a volume that the task's spec names after the claim's node. Only a restore
+// writes such a claim, to lead the slot's first task to its data.
+bool is_named_after_node(const View& view, const model::Task& task,
+                         const model::VolumeClaim& claim);
+
+// The names of the local volumes that tie the task to a node: those from model::slot_volumes(), the
+// anonymous volumes that it inherits from earlier tasks of its slot, and those that a restore has
+// named after a node. Scans the slot's VolumeClaim rows.
 std::vector<std::string> slot_volumes(const View& view, const model::Task& task);
 
 // Whether the task's spec, or the volumes chosen for the task so far, include the volume `name`.
+// A name may be the clean path of a bind.
 bool mounts_volume(const View& view, const model::Task& task, std::string_view name);
 bool mounts_any_volume(const View& view, const model::Task& task,
                        const std::vector<std::string>& names);

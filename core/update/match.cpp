@@ -9,6 +9,7 @@
 #include "core/rules/features.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/scheduler/tunnels.hpp"
+#include "core/store/volume_records.hpp"
 
 namespace skep::update {
 namespace {
@@ -53,8 +54,9 @@ bool must_move_for_ports(const store::View& view, const model::Service& service,
   const store::Row<model::Node> node = view.node(task.node);
   if (service.ports.empty() || !node || scheduler::missing_for_ingress(view, *node).empty())
     return false;
-  const auto holds_data = [](const model::Mount& mount) {
-    return model::may_be_local(mount) || (mount.type == model::MountType::bind && !mount.read_only);
+  const auto holds_data = [&](const model::Mount& mount) {
+    return store::may_be_local(view, mount) ||
+           (mount.type == model::MountType::bind && !mount.read_only);
   };
   return !task.slot.node && task.status.anonymous_volumes.empty() &&
          std::ranges::none_of(view.spec_of(task)->task.container.mounts, holds_data);

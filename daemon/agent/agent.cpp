@@ -311,6 +311,7 @@ class NodeAgent final : public Agent {
     model::NodeDescription node = describe_node(node_.options.hostname);
     node.plugins = std::move(plugins);
     node.cluster_drivers = node_.volumes.driver_set().cluster_drivers();
+    node.shared_drivers = node_.volumes.driver_set().shared_drivers();
     node.standalone_volumes = node_.volumes.plugin_volumes_of(
         [this](const std::string& id) { return standalone_.contains(id); });
     node.low_on_disk = collector_.full();

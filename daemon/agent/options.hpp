@@ -39,7 +39,8 @@ struct AgentOptions {
   std::string api_socket;
   std::string read_api_socket;  // the API socket for containers with the label skep.api=read
   std::string local_volumes;
-  std::string archive_program;      // the path of skep-archive; empty: no restores
+  std::vector<std::string> shared_volume_drivers;  // their scope counts as "global"
+  std::string archive_program;                     // the path of skep-archive; empty: no restores
   model::Labels shipped_images;     // the archive of each ShippedImage, by the image's full name
   std::vector<std::string> grants;  // those of model::kHostGrants that tasks may use
   // The ranges for the subnets of user-defined bridges.

@@ -392,6 +392,7 @@ Status read(const toml::table& root, std::string_view origin, Config& config) {
   SKEP_TRY_ASSIGN(const toml::table* labels, top.table("labels"));
   if (root.contains("volume_driver_dirs")) config.volume_driver_dirs.clear();
   SKEP_TRY(top.texts("volume_driver_dirs", config.volume_driver_dirs));
+  SKEP_TRY(top.texts("shared_volume_drivers", config.shared_volume_drivers));
   SKEP_TRY_ASSIGN(const toml::table* volume_drivers, top.table("volume_drivers"));
   SKEP_TRY_ASSIGN(const toml::table* disk, top.table("images"));
   SKEP_TRY_ASSIGN(const toml::table* ui, top.table("ui"));
@@ -513,6 +514,12 @@ balancers = ["ebpf", "ipvs"]
 # `NAME.json`. Each plugin that is found there becomes the volume driver NAME.
 # Example: volume_driver_dirs = ["/run/docker/plugins"]
 volume_driver_dirs = ["/run/docker/plugins", "/etc/docker/plugins", "/usr/lib/docker/plugins"]
+
+# The volume drivers whose volumes have the same files on all nodes, although they report the scope
+# `local`, as rclone does. Their replicas may change nodes, and a backup reads each volume once. Set
+# this on the managers too.
+# Example: shared_volume_drivers = ["rclone"]
+shared_volume_drivers = []
 
 [api]
 # How the `skep` and `docker` commands reach this node.

@@ -61,6 +61,8 @@ struct Config {
   // Directories searched for Docker volume plugins.
   std::vector<std::string> volume_driver_dirs = {"/run/docker/plugins", "/etc/docker/plugins",
                                                  "/usr/lib/docker/plugins"};
+  // The volume drivers whose volumes count as shared, whatever scope they report.
+  std::vector<std::string> shared_volume_drivers;
   std::map<std::string, std::string> volume_drivers;  // each plugin's settings as JSON
   // The names of the balancer plugins, in the order in which they are tried.
   std::vector<std::string> balancers;

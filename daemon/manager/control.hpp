@@ -16,6 +16,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -182,6 +183,7 @@ class Control {
   // Returns once the node is in the cluster and its session is established.
   virtual asio::awaitable<Status> join(JoinRequest request) = 0;
   // Stops and removes this node's task containers, forgets the cluster. A manager needs force.
+  // Errors: busy if the cluster would go on without a copy of a stored image.
   virtual asio::awaitable<Status> leave(bool force) = 0;
   // Resumes a locked manager's startup. Errors: invalid (wrong or malformed key), conflict (not
   // locked), precondition (not a manager).
@@ -200,7 +202,8 @@ class Control {
                                                  TokenRotation rotate) = 0;
   // Has the leader apply a write that has no method of its own in this class. The result depends on
   // the write: usually the id of the created object, or "" (see perform() in writes/writes.hpp).
-  // Errors: those of the write's request in core/requests.
+  // Errors: those of the write's request in core/requests. A demotion first waits a while for other
+  // copies of the node's stored images, and is `busy` without them.
   virtual asio::awaitable<Result<std::string>> write(Write write) = 0;
 
   // Uploads an image from this node to the managers, which store it in place of a registry. `image`
@@ -212,6 +215,8 @@ class Control {
   virtual asio::awaitable<Result<model::StoredImage>> push_image(model::StoredImage image) = 0;
   // Counts the managers that have each stored image. Waits a few seconds at most for their answers.
   virtual asio::awaitable<ImageCopies> image_copies() = 0;
+  // The names of the stored images that no manager has. May wait as long as image_copies().
+  virtual asio::awaitable<std::set<std::string>> lost_images() = 0;
   // The digests of the blobs that this manager stores. push_image() doesn't need them in the runtime.
   virtual asio::awaitable<Result<std::vector<std::string>>> stored_blobs() = 0;
 

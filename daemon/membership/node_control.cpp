@@ -103,6 +103,15 @@ asio::awaitable<Status> NodeControl::join(manager::JoinRequest request) {
   co_return Status();
 }
 
+// A manager without a leader, or the only voter, has nobody to hand its stored images to.
+asio::awaitable<Status> NodeControl::leave(bool force) {
+  if (force && state_.member() && leader() && !manager_->alone()) {
+    Status copied = co_await images_.wait_for_other_copies(state_.identity().node);
+    if (!copied && leader()) co_return copied;
+  }
+  co_return co_await lifecycle_.leave(force);
+}
+
 asio::awaitable<Result<storage::NamelessFile>> NodeControl::save_snapshot(
     std::optional<std::string> passphrase) {
   return recovery_.save_snapshot(std::move(passphrase));
@@ -114,6 +123,13 @@ asio::awaitable<Result<model::NodeId>> NodeControl::restore_snapshot(
 }
 
 asio::awaitable<Result<std::string>> NodeControl::write(manager::Write write) {
+  const auto* update = std::get_if<manager::UpdateNode>(&write);
+  if (update != nullptr && update->spec.role == model::NodeRole::worker && store() != nullptr) {
+    const store::Row<model::Node> node = store()->node(update->node);
+    if (node && node->spec.role == model::NodeRole::manager) {
+      SKEP_CO_TRY(co_await images_.wait_for_other_copies(node->id));
+    }
+  }
   SKEP_CO_TRY(manager_.require());
   co_return co_await manager_->write(std::move(write));
 }

@@ -35,7 +35,7 @@ class NodeControl final : public manager::Control {
   asio::awaitable<Status> fresh() override { return manager_.fresh(); }
   asio::awaitable<Result<model::NodeId>> init(manager::InitRequest request) override;
   asio::awaitable<Status> join(manager::JoinRequest request) override;
-  asio::awaitable<Status> leave(bool force) override { return lifecycle_.leave(force); }
+  asio::awaitable<Status> leave(bool force) override;
   asio::awaitable<Result<storage::NamelessFile>> save_snapshot(
       std::optional<std::string> passphrase) override;
   asio::awaitable<Result<model::NodeId>> restore_snapshot(manager::RestoreRequest request) override;
@@ -49,6 +49,7 @@ class NodeControl final : public manager::Control {
     return images_.push(std::move(image));
   }
   asio::awaitable<manager::ImageCopies> image_copies() override { return images_.copies(); }
+  asio::awaitable<std::set<std::string>> lost_images() override { return images_.lost(); }
   asio::awaitable<Result<std::vector<std::string>>> stored_blobs() override {
     return images_.blobs();
   }

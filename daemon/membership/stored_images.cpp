@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "core/model/codec/codec.hpp"
-#include "core/requests/image_requests.hpp"
+#include "daemon/base/async/sleep.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/image_store/image_download.hpp"
 #include "daemon/manager/calls.hpp"
@@ -22,6 +22,8 @@ using BlobCheck = image_store::ImageFolders::Check;
 constexpr std::chrono::minutes kReservationTime{60};
 constexpr std::chrono::minutes kKeepImageDeadline{50};  // within the reservation
 constexpr std::chrono::seconds kCopiesDeadline{2};
+constexpr std::chrono::seconds kOtherCopiesWait{20};  // a client gives up after a minute
+constexpr std::chrono::milliseconds kOtherCopiesPoll{500};
 constexpr std::chrono::seconds kImageRetryDelay{5};
 // How often one node may trigger a damage check of an image. It is limited because a check reads
 // the whole image.
@@ -43,8 +45,8 @@ Status require_manager_row(const store::Store* rows, const transport::Caller& ca
 struct StoredImages::Answers {
   explicit Answers(const asio::any_io_executor& loop) : changed(loop) {}
   size_t waiting = 0;
-  std::vector<std::string> replies;
-  std::string failures;  // each begins with "; "
+  std::map<std::string, std::string> replies;  // by address
+  std::string failures;                        // each begins with "; "
   async::Signal changed;
 };
 
@@ -161,7 +163,7 @@ asio::awaitable<void> StoredImages::ask(std::shared_ptr<Answers> answers, std::s
     reply = fail(client.error());
   }
   if (reply) {
-    answers->replies.push_back(std::move(*reply));
+    answers->replies[address] = std::move(*reply);
   } else {
     answers->failures += "; " + address + ": " + reply.error().message;
   }
@@ -179,18 +181,56 @@ std::shared_ptr<StoredImages::Answers> StoredImages::ask_others(
   return answers;
 }
 
-asio::awaitable<manager::ImageCopies> StoredImages::copies() {
+// --- who has a copy ------------------------------------------------------------------------
+
+asio::awaitable<requests::HeldImages> StoredImages::held_images() {
+  requests::HeldImages held;
+  if (!manager_.running() || !state_.member()) co_return held;
+  const model::NodeId self = state_.identity().node;
+  const std::vector<manager::PeerAddress> managers = manager_->roster().managers();
   const auto answers = ask_others(transport::Method::complete_images, "", kCopiesDeadline);
+  while (answers->waiting > 0) co_await answers->changed.changed();
+  for (const manager::PeerAddress& one : managers) {
+    const auto text = answers->replies.find(one.address);
+    rpc::CompleteImagesReply reply;
+    if (text != answers->replies.end() && reply.ParseFromString(text->second))
+      held[one.node].insert(reply.digests().begin(), reply.digests().end());
+  }
+  held[self] = complete_;
+  co_return held;
+}
+
+asio::awaitable<manager::ImageCopies> StoredImages::copies() {
   manager::ImageCopies counted;
   counted.managers = others().size() + 1;
-  while (answers->waiting > 0) co_await answers->changed.changed();
-  for (const std::string& digest : complete_) ++counted.by_digest[digest];
-  for (const std::string& text : answers->replies) {
-    rpc::CompleteImagesReply reply;
-    if (!reply.ParseFromString(text)) continue;
-    for (const std::string& digest : reply.digests()) ++counted.by_digest[digest];
+  const requests::HeldImages held = co_await held_images();
+  for (const auto& one : held) {
+    for (const std::string& digest : one.second) ++counted.by_digest[digest];
   }
   co_return counted;
+}
+
+asio::awaitable<std::set<std::string>> StoredImages::lost() {
+  std::set<std::string> names;
+  if (!manager_.store() || !state_.member()) co_return names;
+  requests::HeldImages held;
+  held[state_.identity().node] = complete_;
+  if (requests::lost_images(*manager_.store(), held).empty()) co_return names;  // the usual case
+  held = co_await held_images();
+  if (manager_.store()) names = requests::lost_images(*manager_.store(), held);
+  co_return names;
+}
+
+asio::awaitable<Status> StoredImages::wait_for_other_copies(model::NodeId leaving) {
+  if (!manager_.store() || manager_.store()->cluster()->images.empty()) co_return Status();
+  const base::MonoTime end = base::mono_time() + kOtherCopiesWait;
+  for (;;) {
+    const requests::HeldImages held = co_await held_images();
+    if (!manager_.store()) co_return manager::manager_stopping();
+    Status copied = requests::check_other_copies(*manager_.store(), leaving, held);
+    if (copied || base::mono_time() >= end) co_return copied;
+    co_await async::sleep_for(kOtherCopiesPoll);
+  }
 }
 
 // --- a push --------------------------------------------------------------------------------

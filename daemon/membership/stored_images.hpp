@@ -5,6 +5,8 @@
 // fetch it. The image is listed once a majority has it. From then on each manager keeps its folders
 // in line with the list: it fetches missing or damaged images, and removes unlisted ones.
 //
+// A manager is demoted, or leaves, only when the others have its images.
+//
 // If an image's push is still under way, or this node can't know the list yet, a reservation
 // protects the folder from removal until the image is listed, or for an hour (docs/internals/decisions/0058).
 //
@@ -17,6 +19,7 @@
 #include <string>
 #include <vector>
 
+#include "core/requests/image_requests.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/async/name_locks.hpp"
 #include "daemon/base/clock.hpp"
@@ -39,6 +42,10 @@ class StoredImages {
   // push() stores a local image on the managers. copies() counts the managers that have each image.
   asio::awaitable<Result<model::StoredImage>> push(model::StoredImage image);
   asio::awaitable<manager::ImageCopies> copies();
+  // See Control::lost_images().
+  asio::awaitable<std::set<std::string>> lost();
+  // Waits a while until requests::check_other_copies() succeeds. Errors: its own.
+  asio::awaitable<Status> wait_for_other_copies(model::NodeId leaving);
   // The digests of the blobs that this manager stores.
   asio::awaitable<Result<std::vector<std::string>>> blobs() { return folders_.list_blobs(); }
 
@@ -68,6 +75,9 @@ class StoredImages {
   asio::awaitable<void> ask(std::shared_ptr<Answers> answers, std::string address,
                             pki::NodeCredentials credentials, transport::Method method,
                             std::string payload, std::chrono::milliseconds deadline);
+
+  // Asks all managers which images they have.
+  asio::awaitable<requests::HeldImages> held_images();
 
   void reserve(const model::StoredImage& image);
   // Copies the missing blobs of all platforms into the image's folder, and returns the total size

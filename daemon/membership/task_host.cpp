@@ -235,6 +235,7 @@ asio::awaitable<Status> TaskHost::start_agent() {
           program_among_plugins(image.file);
   }
   options.bridge_pools = config_.bridge_pools;
+  options.shared_volume_drivers = config_.shared_volume_drivers;
   options.grants = config_.services_may_use;
   options.clock = base::wall_now;
   options.pull_from_managers = events_.pull_from_managers;

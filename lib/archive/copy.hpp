@@ -33,6 +33,7 @@ struct Entry {
   std::vector<std::pair<off_t, off_t>> extents;  // start and size of a sparse file's data
   // Reads a regular file's content. Unset for other types, and if `hardlink` is set.
   std::function<Status(const PieceSink&)> content;
+  int file = -1;  // has that content, if read_tree() has opened it for Detail::exact
 };
 using Sink = std::function<Status(const Entry&)>;  // the entry is valid during the call
 using Source = std::function<Status(const Sink&)>;
@@ -69,6 +70,8 @@ struct WriteOptions {
 // Writes the entries into `tree`. After an error, the entries written so far stay. Errors: invalid
 // for a bad entry.
 Status write_tree(const Tree& tree, const WriteOptions& options, const Source& source);
+// Makes those checks of write_tree() into a volume that need no disk, and writes nothing.
+Status check_tree(const Source& source);
 
 // Returns the next bytes of a stream, valid until the next call. Empty at the end of the stream.
 using Input = std::function<Result<std::string_view>()>;
@@ -84,7 +87,8 @@ Status write_tar(const Output& output, Detail detail, const Source& source);
 // The entry points of the program skep-archive. serve_daemon() runs one action for skepd
 // (volume.cpp), and serve_runtime() one for the runtime driver (container.cpp). The action's errors
 // go into the reply; these functions fail only if they can't send the reply.
-Status serve_daemon(const std::string& action, const std::string& folder, const std::string& id);
+Status serve_daemon(const std::string& action, const std::string& folder, const std::string& id,
+                    const std::string& part);
 Status serve_runtime(const std::string& action);
 
 }  // namespace skep::archiver

@@ -11,13 +11,14 @@
 
 int main(int count, char** arguments) {
   using namespace skep::archiver;
-  if (count != 2 && count != 4) {
+  if (count != 2 && count != 4 && count != 5) {
     std::fputs("skep-archive is started by skepd and its drivers, not by hand\n", stderr);
     return 2;
   }
   std::signal(SIGPIPE, SIG_IGN);
   umask(0);
   const skep::Status answered = count == 2 ? serve_runtime(arguments[1])
-                                           : serve_daemon(arguments[1], arguments[2], arguments[3]);
+                                           : serve_daemon(arguments[1], arguments[2], arguments[3],
+                                                          count == 5 ? arguments[4] : "");
   _exit(answered ? 0 : 1);  // a sanitizer's exit handler would need /proc
 }

@@ -1,7 +1,10 @@
 // The protocol between skepd and skep-archive, the program that copies a volume's files. It runs on
 // a stream socket that is the program's standard input. Each message is a Head and its payload.
 //
-//   skep-archive ACTION FOLDER ID     FOLDER is the volume, and ID identifies the copy operation
+//   skep-archive ACTION FOLDER ID [PART]
+//
+// FOLDER is the volume, and ID identifies the copy operation. PART is given for a bind, whose FOLDER
+// must have no symbolic link in its path: it is "." for the whole folder, or the name of one file.
 //
 //   measure   counts files and bytes, and sends them as `progress`
 //   pack      sends an archive of the volume as `data`, along with `progress` and `warning`
@@ -10,12 +13,21 @@
 //   tidy      cleans up after any interrupted unpack with this ID, and sends `room` (free space)
 //   recover   cleans up after every interrupted unpack. Requires: no other node is unpacking
 //   chown     if root owns the volume's folder, gives all of root's files to ID, which is UID:GID
+//   locate    sends `room`, with the type of FOLDER and, as the payload, its path without links
+//   create    makes FOLDER and its parents
+//   mapped    sends `room`, whose payload lists the inodes that a process has mapped writable
+//   check     reads a tar from the socket, without messages, and fails if a restore would refuse it
+//   capture   keeps the files of one moment in a spool (spool.hpp) in the folder ID, unless that is
+//             empty. It makes the first pass, and sends `room`. After a `commit` with the answer of
+//             `mapped` it makes the second, and sends `room` again. Then it answers each `data` with
+//             a tar, and `staged`. Without a spool, that tar has the files as they are then
 //
-// pack-plain and unpack-plain use a tar without zstd, and so without a checksum.
+// capture, check and unpack-plain use a tar without zstd, and so without a checksum.
 // Every action ends by sending `done` or `failed`.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 
 #include "core/base/result.hpp"
@@ -26,15 +38,25 @@ inline constexpr uint32_t kPayloadBytesMax = 512 << 10;
 
 enum class Kind : uint8_t { data, progress, warning, room, staged, commit, done, failed };
 
+enum class PathType : uint8_t { missing, folder, file, other };
+
 struct Head {
   Kind kind = Kind::data;
   ErrorKind error = ErrorKind::internal;  // with `failed`, whose payload is the message
-  bool has_data = false;                  // with `room`: the volume isn't empty
-  uint32_t size = 0;                      // of the payload
+  // With `room`: the volume isn't empty. From `capture`: the spool has all files. From `mapped`, and
+  // with `commit`: there are more inodes than the payload holds.
+  bool has_data = false;
+  PathType type = PathType::missing;  // from `locate`
+  uint32_t size = 0;                  // of the payload
   // Disk space and inodes. In a Kind::progress message: how much the files read so far use. In a
   // Kind::room message: how much is free.
   uint64_t bytes = 0;
   uint64_t files = 0;
 };
+
+// How many bytes a spool leaves free on a disk of this size, for the tasks that write to it.
+inline uint64_t spool_reserve(uint64_t disk_bytes) {
+  return std::clamp<uint64_t>(disk_bytes / 10, uint64_t{16} << 20, uint64_t{10} << 30);
+}
 
 }  // namespace skep::archiver

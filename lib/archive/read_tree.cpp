@@ -124,6 +124,7 @@ class TreeReader {
     if (options_.detail != Detail::content) entry.hardlink = earlier_name(entry);
     if (is_regular && entry.hardlink.empty()) {
       if (options_.detail == Detail::exact) find_extents(entry, data);
+      entry.file = data.get();
       entry.content = [&](const PieceSink& take) -> Status {
         SKEP_TRY(must_at(open_data(), entry.name));
         return read_content(data, entry, take);

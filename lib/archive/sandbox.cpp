@@ -45,9 +45,11 @@ Result<Descriptor> clone_mount(const Descriptor& file, unsigned flags, uint64_t 
   return tree;
 }
 
-Result<Descriptor> isolate(const std::string& folder, Access access) {
+Result<Descriptor> isolate(const std::string& folder, Access access, uint64_t rules) {
   constexpr uint64_t kInert = MOUNT_ATTR_NODEV | MOUNT_ATTR_NOEXEC;
-  const Descriptor outside(open(folder.c_str(), O_PATH | O_DIRECTORY));
+  const open_how how{.flags = O_PATH | O_DIRECTORY, .resolve = rules};
+  const Descriptor outside(
+      static_cast<int>(syscall(SYS_openat2, AT_FDCWD, folder.c_str(), &how, sizeof how)));
   SKEP_TRY(must(outside.get(), folder));
   return access == Access::read ? clone_mount(outside, AT_RECURSIVE, kInert | MOUNT_ATTR_RDONLY)
                                 : clone_mount(outside, 0, kInert);

@@ -41,7 +41,8 @@ Result<Descriptor> clone_mount(const Descriptor& file, unsigned flags, uint64_t 
 // and includes the mounts below it. With Access::write it excludes them, so that nothing is deleted
 // through a mount.
 enum class Access : uint8_t { read, write };
-Result<Descriptor> isolate(const std::string& folder, Access access);
+// `rules` are the RESOLVE_* flags for the path `folder`.
+Result<Descriptor> isolate(const std::string& folder, Access access, uint64_t rules = 0);
 // Permanently chroots the process into /proc/self/fd, so that paths lead only to what it has
 // already opened. `folder` becomes its working directory. stdout and stderr stop working.
 Status enter_sandbox(const Descriptor& folder);

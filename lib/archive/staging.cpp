@@ -135,7 +135,8 @@ bool is_data(const std::string& name) {
   return !is_staging(name) && !(name == "lost+found" && fs::is_empty(name, unreadable));
 }
 
-Status replace_files(const std::string& id, const std::function<Status(const Tree&)>& fill) {
+Status replace_files(const std::string& id, const std::string& only,
+                     const std::function<Status(const Tree&)>& fill) {
   const std::string staging = kStagingPrefix + id;
   const std::string fresh = staging + "/new";
   const std::string old = staging + "/old";
@@ -151,6 +152,14 @@ Status replace_files(const std::string& id, const std::function<Status(const Tre
   const Status filled = fill(staged);
   SKEP_TRY(must(fchdir(volume.get()), "entering the volume"));
   SKEP_TRY(filled);
+  if (!only.empty()) {
+    const std::string file = fresh + "/" + only;
+    struct stat about {};
+    if (lstat(file.c_str(), &about) != 0 || !S_ISREG(about.st_mode))
+      return fail(ErrorKind::invalid, "the archive has no file " + only);
+    SKEP_TRY(must(rename(file.c_str(), only.c_str()), "moving " + only));
+    return sync_folder(".");
+  }
   SKEP_TRY(move_files(".", old, staging));
   SKEP_TRY(must(rename(fresh.c_str(), (staging + "/ready").c_str()), staging));
   return sync_folder(staging);

@@ -16,7 +16,9 @@ namespace skep::archiver {
 bool is_data(const std::string& name);
 // Replaces all of the volume's files. The callback `fill` creates the new files in an empty staging
 // folder, which is the working directory while it runs. Call tidy() with the same `id` afterwards.
-Status replace_files(const std::string& id, const std::function<Status(const Tree&)>& fill);
+// If `only` isn't empty, replaces just the regular file of that name.
+Status replace_files(const std::string& id, const std::string& only,
+                     const std::function<Status(const Tree&)>& fill);
 // The ids of all staging folders left in the volume at `path`. Works before enter_sandbox().
 Result<std::vector<std::string>> interrupted_copies(const std::string& path);
 // Finishes a replace_files() that has committed, or rolls back one that hasn't. Idempotent.

@@ -6,6 +6,7 @@
 // detects accidental damage, not forgery.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
+#include <linux/openat2.h>
 #include <sys/socket.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -15,12 +16,15 @@
 #include <algorithm>
 #include <clocale>
 #include <cstdio>
+#include <cstring>
+#include <fstream>
 #include <memory>
 #include <string>
 #include <string_view>
 
 #include "lib/archive/copy.hpp"
 #include "lib/archive/protocol.hpp"
+#include "lib/archive/spool.hpp"
 #include "lib/archive/staging.hpp"
 
 namespace skep::archiver {
@@ -107,10 +111,11 @@ Status send_message(Head head, std::string_view payload = {}) {
   return pass_all(&send, payload.data(), head.size);
 }
 
-Result<std::string> receive_message(Kind wanted) {
+Result<std::string> receive_message(Kind wanted, Head* into = nullptr) {
   Head head;
   SKEP_TRY(pass_all(&recv, reinterpret_cast<char*>(&head), sizeof head));
   SKEP_ASSERT(head.kind == wanted, "skepd follows the protocol");
+  if (into) *into = head;
   std::string payload(head.size, '\0');
   SKEP_TRY(pass_all(&recv, payload.data(), payload.size()));
   return payload;
@@ -194,20 +199,33 @@ uint64_t hash_of_metadata(const Entry& entry) {
   return hash(text + entry.symlink, attributes);
 }
 
+// A volume, or what a bind mount has of a folder.
+struct Volume : Tree {
+  std::string only;  // the name of the one file that counts; empty: all do
+
+  // Reads the files, and sends the warnings to skepd.
+  Status read(ReadOptions options, const Sink& sink) const {
+    options.includes = [&](const std::string& name) {
+      return only.empty() ? is_data(name) : name == only;
+    };
+    options.warn = [](const std::string& text) { return send_message({Kind::warning}, text); };
+    return read_tree(*this, root, ".", options, sink);
+  }
+};
+
 // Reads all of a volume's files once, and computes a digest of them. Meanwhile sends progress
 // reports and warnings to skepd.
 class Scan {
  public:
-  Status run(const Tree& volume, ReadOptions options, const Sink& sink) {
-    options.includes = &is_data;
-    options.warn = [](const std::string& text) { return send_message({Kind::warning}, text); };
-    SKEP_TRY(read_tree(volume, volume.root, ".", options,
-                       [&](const Entry& entry) { return add(entry, sink); }));
+  Status run(const Volume& volume, const ReadOptions& options, const Sink& sink) {
+    SKEP_TRY(volume.read(options, [&](const Entry& entry) { return add(entry, sink); }));
     return send_message(progress_);
   }
 
   // The digest of all scanned files. Requires: the sink given to run() has read all their content.
   uint64_t digest() const { return digest_; }
+  // The disk space that the scanned files take.
+  uint64_t bytes() const { return progress_.bytes; }
 
  private:
   // A file with several hard links. It is remembered until all of them have been visited.
@@ -255,7 +273,7 @@ class Scan {
   uint64_t digest_ = 0;
 };
 
-Status pack(const Tree& volume) {
+Status pack(const Volume& volume) {
   Compressor output;
   Scan scan;
   SKEP_TRY(write_tar([&](std::string_view bytes) { return output.write(bytes); }, Detail::exact,
@@ -264,21 +282,138 @@ Status pack(const Tree& volume) {
 }
 
 // Sends full messages, because each costs skepd two timers, whatever its size.
-Status pack_plain(const Tree& volume) {
+Status pack_plain(const Source& source) {
   std::string unsent;
   const Output output = [&](std::string_view bytes) -> Status {
     for (unsent += bytes; unsent.size() > kPayloadBytesMax; unsent.erase(0, kPayloadBytesMax))
       SKEP_TRY(send_message({Kind::data}, std::string_view(unsent).substr(0, kPayloadBytesMax)));
     return {};
   };
-  SKEP_TRY(write_tar(output, Detail::exact,
-                     [&](const Sink& sink) { return Scan().run(volume, {}, sink); }));
+  SKEP_TRY(write_tar(output, Detail::exact, source));
   return send_message({Kind::data}, unsent);
+}
+
+// Makes one pass of the spool over the volume, and tells skepd whether the spool has it all.
+Result<bool> make_pass(const Volume& volume, Spool& spool, uint64_t total_bytes) {
+  Head progress{Kind::progress};
+  uint64_t steps = 0;
+  const Spool::Tick tick = [&](uint64_t bytes) {
+    progress.bytes += bytes;
+    const bool is_due = ++steps % (8 * kStepsPerReport) == 0 || bytes > kPayloadBytesMax;
+    return is_due ? send_message(progress) : Status();
+  };
+  if (!spool.is_dropped()) {
+    SKEP_TRY(volume.read({}, [&](const Entry& entry) {
+      return spool.add(entry, tick).and_then([&] { return tick(0); });
+    }));
+  }
+  const Head answer{.kind = Kind::room, .has_data = !spool.is_dropped(), .bytes = total_bytes};
+  SKEP_TRY(send_message(answer));
+  return answer.has_data;
+}
+
+// Closes all that leads to the volume, so that it can be unmounted during the upload.
+Status leave(Volume& volume) {
+  volume.root.reset();
+  for (const int stream : {STDOUT_FILENO, STDERR_FILENO})
+    SKEP_TRY(must(dup2(STDIN_FILENO, stream), "leaving the volume"));
+  return must(chdir("/"), "leaving the volume");
+}
+
+Status capture(Volume& volume, Spool& spool) {
+  Scan size;
+  SKEP_TRY(size.run(volume, {Detail::basic}, [](const Entry&) { return Status(); }));
+  SKEP_TRY(spool.begin(volume.root, size.bytes()));
+  SKEP_TRY(make_pass(volume, spool, size.bytes()));
+  Head commit;
+  SKEP_TRY_ASSIGN(const std::string inodes, receive_message(Kind::commit, &commit));
+  std::vector<ino_t> mapped(inodes.size() / sizeof(ino_t));
+  std::copy_n(inodes.data(), mapped.size() * sizeof(ino_t), reinterpret_cast<char*>(mapped.data()));
+  spool.begin_second_pass(commit.has_data ? std::nullopt
+                                          : std::optional(std::set(mapped.begin(), mapped.end())));
+  SKEP_TRY_ASSIGN(const bool is_spooled, make_pass(volume, spool, size.bytes()));
+  if (is_spooled) SKEP_TRY(leave(volume));
+  while (receive_message(Kind::data)) {
+    SKEP_TRY(pack_plain([&](const Sink& sink) {
+      return is_spooled ? spool.replay(sink) : Scan().run(volume, {}, sink);
+    }));
+    SKEP_TRY(send_message({Kind::staged}));
+  }
+  return {};
+}
+
+// Lists the files that any process has mapped as shared and writable. Numbers of different file
+// systems aren't told apart: btrfs names other devices here than in stat().
+Status send_mapped() {
+  std::set<ino_t> inodes;
+  SKEP_TRY(each_name(Descriptor(open("/proc", O_DIRECTORY)), "/proc", [&](const std::string& pid) {
+    if (pid.find_first_not_of("0123456789") != pid.npos) return Status();
+    std::ifstream maps("/proc/" + pid + "/maps");  // empty if the process has ended
+    for (std::string line; std::getline(maps, line);) {
+      char rights[5] = "";
+      unsigned long inode = 0;
+      if (std::sscanf(line.c_str(), "%*s %4s %*s %*s %lu", rights, &inode) == 2 &&
+          rights[1] == 'w' && rights[3] == 's')
+        inodes.insert(inode);
+    }
+    return Status();
+  }));
+  const std::vector<ino_t> list(inodes.begin(), inodes.end());
+  const std::string_view bytes(reinterpret_cast<const char*>(list.data()),
+                               list.size() * sizeof(ino_t));
+  return send_message({.kind = Kind::room, .has_data = bytes.size() > kPayloadBytesMax}, bytes);
+}
+
+Status send_location(const std::string& path) {
+  std::error_code error;
+  const fs::path real = fs::weakly_canonical(path, error);
+  if (error) return fail(ErrorKind::invalid, path + ": " + error.message());
+  Head answer{Kind::room};
+  struct stat about {};
+  if (lstat(real.c_str(), &about) == 0) {
+    answer.type = S_ISDIR(about.st_mode)   ? PathType::folder
+                  : S_ISREG(about.st_mode) ? PathType::file
+                                           : PathType::other;
+  } else if (errno != ENOENT) {
+    return must(-1, path);
+  }
+  return send_message(answer, real.native());
+}
+
+// Parses the tar of a volume, and reads `next` to its end. A backup is checked by this as it passes,
+// so all that is saved can be restored.
+Status read_archive(const Input& next, const Sink& sink) {
+  const Input tar = [&]() -> Result<std::string_view> {
+    SKEP_TRY_ASSIGN(const std::string_view piece, next());
+    // libarchive wants more, but the input has ended. Report that ourselves: libarchive would
+    // accept a tar that is cut off between two files.
+    if (piece.empty()) return truncated();
+    return piece;
+  };
+  bool has_entry = false;
+  SKEP_TRY(read_tar(tar, Detail::exact, [&](const Entry& entry) {
+    has_entry = true;
+    return sink(entry);
+  }));
+  // Even the archive of an empty volume has its top folder. A run of zeros has not.
+  if (!has_entry) return fail(ErrorKind::invalid, "the archive has no entry");
+  return drain(next);  // up to the checksum
+}
+
+Status check_stream() {
+  std::string buffer(kPayloadBytesMax, '\0');
+  const Input next = [&]() -> Result<std::string_view> {
+    const ssize_t size = recv(STDIN_FILENO, buffer.data(), buffer.size(), 0);
+    SKEP_TRY(must(size, "reading the archive"));
+    return std::string_view(buffer.data(), static_cast<size_t>(size));
+  };
+  return check_tree([&](const Sink& sink) { return read_archive(next, sink); });
 }
 
 Status verify(const Tree& staged, const Decompressor& input) {
   Scan scan;
-  SKEP_TRY(scan.run(staged, {.uncached = true}, [](const Entry& entry) {
+  const Volume volume{{Descriptor(dup(staged.root.get()))}};
+  SKEP_TRY(scan.run(volume, {.uncached = true}, [](const Entry& entry) {
     if (!entry.content) return Status();
     return entry.content([](off_t, std::string_view) { return Status(); });
   }));
@@ -294,16 +429,7 @@ Status stage_archive(const Tree& staged, const std::string& action) {
     SKEP_TRY_ASSIGN(plain, receive_message(Kind::data));
     return std::string_view(plain);
   };
-  const Input tar = [&]() -> Result<std::string_view> {
-    SKEP_TRY_ASSIGN(const std::string_view piece, next());
-    // libarchive wants more, but the input has ended. Report that ourselves: libarchive would
-    // accept a tar that is cut off between two files.
-    if (piece.empty()) return truncated();
-    return piece;
-  };
-  SKEP_TRY(
-      write_tree(staged, {}, [&](const Sink& sink) { return read_tar(tar, Detail::exact, sink); }));
-  SKEP_TRY(drain(next));  // up to the checksum
+  SKEP_TRY(write_tree(staged, {}, [&](const Sink& sink) { return read_archive(next, sink); }));
   // Flush the restored files. syncfs() also reports every write error that has occurred on this
   // file system since `staged.root` was opened.
   SKEP_TRY(must(syncfs(staged.root.get()), "writing to the disk"));
@@ -313,14 +439,17 @@ Status stage_archive(const Tree& staged, const std::string& action) {
   return {};
 }
 
-Status send_room() {
+Status send_room(const Volume& volume) {
   struct statvfs disk {};
   SKEP_TRY(must(statvfs(".", &disk), "measuring the free space"));
   Head room{.kind = Kind::room,
             .bytes = disk.f_bavail * disk.f_frsize,
             .files = disk.f_files == 0 ? UINT64_MAX : disk.f_favail};  // Btrfs has no limit
   SKEP_TRY(each_name(Descriptor(open(".", O_DIRECTORY)), ".", [&](const std::string& name) {
-    room.has_data = room.has_data || is_data(name);
+    std::error_code unreadable;  // then it counts as data
+    room.has_data |= volume.only.empty()
+                         ? is_data(name)
+                         : name == volume.only && fs::file_size(name, unreadable) > 0;
     return Status();
   }));
   return send_message(room);
@@ -328,7 +457,7 @@ Status send_room() {
 
 // Gives root's files to `user`, which is UID:GID, unless the volume's folder has another owner. That
 // folder comes last, so an interrupted run is repeated.
-Status hand_over(const Tree& volume, const std::string& user) {
+Status hand_over(const Volume& volume, const std::string& user) {
   uid_t uid = 0;
   gid_t gid = 0;
   if (std::sscanf(user.c_str(), "%u:%u", &uid, &gid) != 2)
@@ -347,7 +476,16 @@ Status hand_over(const Tree& volume, const std::string& user) {
   return give(".");
 }
 
-Status volume_job(const std::string& action, const std::string& folder, const std::string& id) {
+Status volume_job(const std::string& action, const std::string& folder, const std::string& id,
+                  const std::string& part) {
+  if (action == "mapped") return send_mapped();
+  if (action == "locate") return send_location(folder);
+  if (action == "create") {
+    umask(022);
+    std::error_code error;
+    fs::create_directories(folder, error);
+    return error ? fail(ErrorKind::invalid, folder + ": " + error.message()) : Status();
+  }
   std::vector<std::string> interrupted;
   if (action == "recover") {
     SKEP_TRY_ASSIGN(interrupted, interrupted_copies(folder));
@@ -355,29 +493,35 @@ Status volume_job(const std::string& action, const std::string& folder, const st
   }
   // Without this locale, libarchive marks UTF-8 file names as binary. Set it only for packing: when
   // unpacking with this locale, libarchive would apply Unicode normalisation to the names.
-  if (action.starts_with("pack")) std::setlocale(LC_CTYPE, "C.UTF-8");
-  const bool reads = action == "measure" || action.starts_with("pack");
-  Tree volume;
-  SKEP_TRY_ASSIGN(volume.root, isolate(folder, reads ? Access::read : Access::write));
+  const bool packs = action == "pack" || action == "capture";
+  if (packs) std::setlocale(LC_CTYPE, "C.UTF-8");
+  const bool reads = packs || action == "measure" || action == "check";
+  Spool spool(action == "capture" ? id : "");
+  Volume volume;
+  if (part != ".") volume.only = part;
+  SKEP_TRY_ASSIGN(volume.root, isolate(folder, reads ? Access::read : Access::write,
+                                       part.empty() ? 0 : RESOLVE_NO_SYMLINKS));
   SKEP_TRY(enter_sandbox(volume.root));
   if (action == "pack") return pack(volume);
-  if (action == "pack-plain") return pack_plain(volume);
+  if (action == "capture") return capture(volume, spool);
+  if (action == "check") return check_stream();
   if (action == "chown") return hand_over(volume, id);
   if (action == "measure")
     return Scan().run(volume, {Detail::basic}, [](const Entry&) { return Status(); });
   for (const std::string& other : interrupted) SKEP_TRY(tidy(other));
   if (action == "recover") return {};
-  if (action == "tidy") return tidy(id).and_then(&send_room);
-  const Status replaced =
-      replace_files(id, [&](const Tree& staged) { return stage_archive(staged, action); });
+  if (action == "tidy") return tidy(id).and_then([&] { return send_room(volume); });
+  const Status replaced = replace_files(
+      id, volume.only, [&](const Tree& staged) { return stage_archive(staged, action); });
   const Status tidied = tidy(id);
   return replaced ? tidied : replaced;
 }
 
 }  // namespace
 
-Status serve_daemon(const std::string& action, const std::string& folder, const std::string& id) {
-  const Status done = volume_job(action, folder, id);
+Status serve_daemon(const std::string& action, const std::string& folder, const std::string& id,
+                    const std::string& part) {
+  const Status done = volume_job(action, folder, id, part);
   return done ? send_message({Kind::done})
               : send_message({Kind::failed, done.error().kind}, done.error().message);
 }

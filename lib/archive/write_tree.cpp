@@ -49,6 +49,16 @@ class TreeWriter {
     return {};
   }
 
+  Status check(const Entry& entry) {
+    SKEP_TRY_ASSIGN(const fs::path path, place_of(entry.name));
+    if (!entry.hardlink.empty()) SKEP_TRY(place_of(entry.hardlink));
+    const auto is_long = [](const fs::path& part) { return part.native().size() > NAME_MAX; };
+    if (std::any_of(path.begin(), path.end(), is_long) || entry.symlink.size() >= PATH_MAX)
+      return refuse("a file's name or a link's target is too long");
+    if (S_ISDIR(entry.about.st_mode)) return remember_folder(entry, path);
+    return path == options_.folder ? refuse("a file has no name") : Status();
+  }
+
  private:
   struct Metadata {
     struct stat about;
@@ -63,7 +73,9 @@ class TreeWriter {
   // Maps an entry's name to its destination path. Like Docker, a copy into a container accepts
   // absolute names, and a ".." that stays inside the destination.
   Result<fs::path> place_of(const std::string& name) const {
-    if (name.size() >= PATH_MAX) return refuse("a name has more than 4095 bytes");
+    // tar ends a folder's name with a slash, which read_tree() doesn't count.
+    if (name.size() - name.ends_with('/') >= PATH_MAX)
+      return refuse("a name has more than 4095 bytes");
     const fs::path given(name);
     if (!tree_.is_container) {
       if (given.is_absolute()) return refuse(name + " is absolute");
@@ -222,6 +234,13 @@ class TreeWriter {
 
 Status write_tree(const Tree& tree, const WriteOptions& options, const Source& source) {
   return TreeWriter(tree, options).run(source);
+}
+
+Status check_tree(const Source& source) {
+  const Tree nowhere;
+  const WriteOptions options;
+  TreeWriter writer(nowhere, options);
+  return source([&](const Entry& entry) { return writer.check(entry); });
 }
 
 }  // namespace skep::archiver

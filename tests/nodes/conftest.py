@@ -18,7 +18,7 @@ import shutil
 
 import pytest
 
-pytest.register_assert_rewrite("chaos", "encrypted", "harness", "machines", "traffic", "volume_files")
+pytest.register_assert_rewrite("backups", "chaos", "encrypted", "harness", "machines", "traffic", "volume_files")
 import machines
 from harness import DOCKER, Cluster, log_tails
 from traffic import Load
@@ -30,7 +30,7 @@ def pytest_addoption(parser):
     parser.addoption("--seed", type=int, default=os.environ.get("SKEP_SEED") or random.randrange(10**9),
                      help="repeats the choices of a random test, but not their timing")
     parser.addoption("--rounds", type=int, help="how many faults a random test causes")
-    parser.addoption("--seconds", type=int, help="the length of the soaks `mesh`, `networks` and `nodes`")
+    parser.addoption("--seconds", type=int, help="the length of the soaks `data`, `mesh`, `networks` and `nodes`")
     parser.addoption("--fault-every", type=int, default=60, help="seconds from one fault to the next in the soak `nodes`")
     parser.addoption("--rate", type=int, default=400, help="connections a second in the soak `mesh`")
     parser.addoption("--syns", type=int, default=1_000_000, help="the size of the flood in test_flood.py")

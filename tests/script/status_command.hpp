@@ -1,8 +1,9 @@
 // The command of transcripts that shows checks of `skep status`.
 //
-//   status CHECK... [disk PERCENT] [drift N] [mute] [bundled PROGRAM...]
+//   status CHECK... [disk PERCENT] [drift N] [mute] [lost IMAGE] [bundled PROGRAM...]
 //
 // The options are what the first node says when it is asked. `bundled` has a word for each node.
+// `lost` names a stored image that no manager has.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -23,6 +24,7 @@ inline std::string show_status(test::World& world, std::istream& words) {
     for (size_t node = 0; word == "bundled" && !words.eof(); ++node)
       words >> facts.node_health[world.node(node)].bundled;
     if (word == "mute") facts.node_health[world.node(0)].error = "no answer";
+    if (std::string image; word == "lost" && words >> image) facts.lost_images.insert(image);
   }
   const status::Report report = status::assess(world.store(), facts);
   std::string text;

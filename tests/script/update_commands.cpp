@@ -118,8 +118,8 @@ const std::map<std::string, Setting> kSettings = {
      SKEP_SETS(s.task.container.mounts = {{model::MountType::volume, v, "/data"}})},
     {"and-volume",
      SKEP_SETS(s.task.container.mounts.push_back({model::MountType::volume, v, "/" + v}))},
-    {"device",  // of the volume
-     SKEP_SETS(driver_of(s).options["device"] = v)},
+    {"device",  // of the volume, on NFS
+     SKEP_SETS(driver_of(s).options = {{"type", "nfs"}, {"device", v}})},
     {"driver",  // of the volume
      SKEP_SETS(driver_of(s).name = v)},
     {"cluster",

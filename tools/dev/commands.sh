@@ -35,6 +35,7 @@ bench() {
     build_programs
     fetch_kernel_for "tests/bench/bench_$name.py"
     ! grep -q compare_with_swarm "tests/bench/bench_$name.py" || fetch_dockerd
+    ! grep -q sftp_repository "tests/bench/bench_$name.py" || fetch_sshd
     ! grep -q 'import Browser' "tests/bench/bench_$name.py" || install_missing "$browser_packages"
     ! grep -qw wrk "tests/bench/bench_$name.py" || install_missing 'load over HTTPS: wrk'
     ! grep -q '^import images' "tests/bench/bench_$name.py" || python3 tests/support/apps/base_layer.py
@@ -90,8 +91,8 @@ soak() {
 
 sim() {
   local program=skep_sim
-  if [[ ${1:-} == cluster ]]; then
-    program=skep_sim_cluster
+  if [[ ${1:-} =~ ^(cluster|data)$ ]]; then
+    program=skep_sim_$1
     shift
   fi
   build $program

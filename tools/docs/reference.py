@@ -103,6 +103,7 @@ def configuration(programs):
 # How the comment of a label's constant begins, with the heading and the command line for such labels.
 LABEL_KINDS = {
     "Service label": ("Labels of services", "skep service update --label-add {} SERVICE"),
+    "Volume label": ("Labels of volumes", "skep volume create --label {} VOLUME"),
     "Node label": ("Labels of nodes", "skep node update --label-add {} NODE"),
     "Attachment option": ("Options of network attachments", "--network name=NETWORK,driver-opt={}"),
     "Set by skep": ("Labels that skep sets itself", None),
@@ -173,7 +174,7 @@ def compose_keys():
 
 # The functions add_NAME_metrics() of families.cpp and of the features, under their headings.
 METRIC_SECTIONS = {"Every node": "daemon health driver traffic", "Every manager": "manager",
-                   "Only the leader": "member service cluster FEATURES backup", "Containers": "usage"}
+                   "Only the leader": "member service cluster FEATURES", "Containers": "usage"}
 
 
 def metric_rows(function):

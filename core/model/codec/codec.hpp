@@ -20,6 +20,7 @@
 #include "core/model/cluster_volume.hpp"
 #include "core/model/objects.hpp"
 #include "core/model/stack.hpp"
+#include "core/model/volume_record.hpp"
 #include "core/rules/files.hpp"
 
 // The types that have public codec functions, as X(struct and message name, name in error texts).
@@ -56,6 +57,8 @@
   X(VolumeChange, "volume change")       \
   X(VolumeClaim, "volume claim")         \
   X(VolumeLease, "volume lease")         \
+  X(VolumeNews, "volume news")           \
+  X(VolumeRecord, "volume record")       \
   X(VolumeReport, "volume report")
 
 #define SKEP_DECLARE_CODEC(Type, name)                   \

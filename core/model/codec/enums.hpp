@@ -10,6 +10,7 @@
 #include "core/model/codec/node.pb.h"
 #include "core/model/codec/service.pb.h"
 #include "core/model/codec/task.pb.h"
+#include "core/model/volume_record.hpp"
 
 namespace skep::codec {
 
@@ -152,5 +153,11 @@ inline constexpr model::AttachmentState kLast<model::AttachmentState>{
     model::kAttachmentStates.size() - 1};
 template <>
 inline constexpr model::StorageState kLast<model::StorageState>{model::kStorageStates.size() - 1};
+template <>
+inline constexpr model::VolumeRecord::State kLast<model::VolumeRecord::State> =
+    model::VolumeRecord::State::gone;
+template <>
+inline constexpr model::VolumeNews::Kind kLast<model::VolumeNews::Kind> =
+    model::VolumeNews::Kind::removed;
 
 }  // namespace skep::codec

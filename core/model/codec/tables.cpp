@@ -201,20 +201,6 @@ void fields(auto& visit, Is<model::HttpsChange> auto& value) {
   SKEP_FIELD(pem);
 }
 
-void fields(auto& visit, Is<model::Backups> auto& value) {
-  SKEP_FIELD(revision);
-  SKEP_FIELD(location);
-  SKEP_FIELD(access);
-  visit(OrNone{value.folder_node}, SKEP_WIRE(folder_node));
-  SKEP_FIELD(schedule);
-  SKEP_FIELD(keep);
-  SKEP_FIELD(times);
-  visit(OrNone{value.running_on}, SKEP_WIRE(running_on));
-  SKEP_FIELD_AS(succeeded_at, succeeded_at_unix_ns);
-  SKEP_FIELD(failure);
-  SKEP_FIELD(labelled);
-}
-
 void fields(auto& visit, Is<model::Cluster> auto& value) {
   SKEP_FIELD(id);
   SKEP_FIELD(meta);
@@ -301,6 +287,7 @@ void fields(auto& visit, Is<model::NodeDescription> auto& value) {
   SKEP_FIELD(clear_tunnel);
   SKEP_FIELD(encrypted_tunnel);
   SKEP_FIELD(cluster_drivers);
+  SKEP_FIELD(shared_drivers);
   SKEP_FIELD(public_key);
 }
 

@@ -1,4 +1,4 @@
-// The field tables of volumes. They are a part of tables.cpp, which alone includes this file.
+// The field tables of volumes and their backups. They are a part of tables.cpp, which alone includes this file.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -17,6 +17,36 @@ void fields(auto& visit, Is<model::VolumeClaim> auto& value) {
   SKEP_FIELD(hostname);
   SKEP_FIELD(former_hostname);
   visit(OrNone{value.moved_task}, SKEP_WIRE(moved_task));
+}
+
+void fields(auto& visit, Is<model::ServiceMount> auto& value) {
+  SKEP_FIELD(service);
+  SKEP_FIELD(slot);
+  SKEP_FIELD(stack);
+  SKEP_FIELD(source);
+  SKEP_FIELD(target);
+  SKEP_FIELD(labels);
+  SKEP_FIELD_AS(used_at, used_at_unix_ns);
+}
+
+void fields(auto& visit, Is<model::VolumeRecord> auto& value) {
+  visit(OrNone{value.id}, SKEP_WIRE(id));
+  SKEP_FIELD(meta);
+  SKEP_FIELD(name);
+  SKEP_FIELD(node);
+  SKEP_FIELD(hostname);
+  SKEP_FIELD(state);
+  SKEP_FIELD(shared);
+  SKEP_FIELD(reported_shared);
+  SKEP_FIELD(filled);
+  SKEP_FIELD(driver);
+  SKEP_FIELD(labels);
+  SKEP_FIELD(mounts);
+}
+
+void fields(auto& visit, Is<model::VolumeNews> auto& value) {
+  SKEP_FIELD(kind);
+  SKEP_FIELD(record);
 }
 
 void fields(auto& visit, Is<model::Topology> auto& value) {
@@ -136,6 +166,44 @@ void fields(auto& visit, Is<model::VolumeReport> auto& value) {
   SKEP_FIELD(capacity_bytes);
   SKEP_FIELD(staged_late);
   SKEP_FIELD(accessible);
+}
+
+void fields(auto& visit, Is<model::BackupPause> auto& value) {
+  SKEP_FIELD(service);
+  SKEP_FIELD_AS(duration, duration_ns);
+}
+
+void fields(auto& visit, Is<model::BackupRun> auto& value) {
+  SKEP_FIELD_AS(started_at, started_at_unix_ns);
+  SKEP_FIELD_AS(ended_at, ended_at_unix_ns);
+  SKEP_FIELD(backup);
+  SKEP_FIELD(complete);
+  SKEP_FIELD(bytes);
+  SKEP_FIELD(failure);
+}
+
+void fields(auto& visit, Is<model::BackupCopy> auto& value) {
+  SKEP_FIELD(key);
+  SKEP_FIELD_AS(time, time_unix_ns);
+  SKEP_FIELD(bytes);
+  SKEP_FIELD(lacked_room);
+}
+
+void fields(auto& visit, Is<model::Backups> auto& value) {
+  SKEP_FIELD(revision);
+  SKEP_FIELD(location);
+  SKEP_FIELD(access);
+  visit(OrNone{value.folder_node}, SKEP_WIRE(folder_node));
+  SKEP_FIELD(schedule);
+  SKEP_FIELD(keep);
+  SKEP_FIELD(times);
+  visit(OrNone{value.running_on}, SKEP_WIRE(running_on));
+  SKEP_FIELD(progress);
+  SKEP_FIELD_AS(succeeded_at, succeeded_at_unix_ns);
+  SKEP_FIELD(runs);
+  SKEP_FIELD(pauses);
+  SKEP_FIELD(copies);
+  SKEP_FIELD(substitutes);
 }
 
 }  // namespace skep::codec

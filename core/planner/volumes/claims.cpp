@@ -48,7 +48,10 @@ void update_claim(store::Draft& draft, const std::string& volume,
   const auto at_volume_node =
       std::ranges::find(users, before ? before->node : model::NodeId(), &Task::node);
   const Task& task = at_volume_node == users.end() ? *users.front() : **at_volume_node;
-  if (std::ranges::count(task.status.nonlocal_volumes, volume) > 0) return draft.erase(id);
+  const store::Row<model::VolumeRecord> record = draft.get(model::record_id(task.node, volume));
+  if ((record && record->shared) || std::ranges::count(task.status.nonlocal_volumes, volume) > 0 ||
+      (before && store::is_named_after_node(draft, task, *before)))
+    return draft.erase(id);
   // Limit the number of volume claims (records of which node has a volume) per slot. Otherwise a
   // hostile node could add claims without end, by reporting new anonymous volumes for every task.
   if (!before && std::ranges::count(task.status.anonymous_volumes, volume) > 0 &&

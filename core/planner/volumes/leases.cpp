@@ -273,7 +273,7 @@ Result<model::VolumeLeaseId> lease_volumes(store::Draft& draft, VolumeLease leas
   } else {
     if (lease.volumes.empty() || (!lease.lasting && lease.volumes.size() > model::kMountsMax))
       return fail(ErrorKind::invalid, "a lease names 1 to 256 volumes");
-    for (const std::string& name : lease.volumes) SKEP_TRY(model::validate_volume_name(name));
+    for (const std::string& name : lease.volumes) SKEP_TRY(model::validate_data_name(name));
     lease.purpose = model::printable(lease.purpose.substr(0, kPurposeBytesMax));
     if (lease.lasting) return add_lasting_lease(draft, std::move(lease), ids);
     if (!lease.node) SKEP_TRY(place_lease(draft, lease));
@@ -305,6 +305,17 @@ Status end_volume_lease(store::Draft& draft, model::VolumeLeaseId id, model::Nod
     claim.former_hostname = std::exchange(claim.hostname, node->description.hostname);
     claim.moved_task = {};
     draft.put(std::move(claim));
+  }
+  for (const std::string& name : lease->volumes) {
+    const store::Row<model::VolumeRecord> before = draft.get(model::record_id(lease->node, name));
+    if (!before) continue;
+    model::VolumeRecord record = *before;
+    record.id = model::record_id(moved_to, name);
+    record.node = moved_to;
+    record.hostname = node->description.hostname;
+    record.state = model::VolumeRecord::State::confirmed;
+    draft.erase(before->id);
+    draft.put(std::move(record));
   }
   return {};
 }

@@ -26,8 +26,8 @@ inline constexpr model::Nanoseconds kVolumeLeaseDuration = std::chrono::seconds(
 Result<model::VolumeLeaseId> lease_volumes(store::Draft& draft, model::VolumeLease lease,
                                            model::IdSource& ids, model::WallTime now);
 
-// Ends a reservation of volumes. If `moved_to` is set, updates the volumes' VolumeClaim rows to
-// record that their data is now on that node. Errors: not_found.
+// Ends a reservation of volumes. If `moved_to` is set, updates the volumes' records and claims to
+// say that their data is now on that node. Errors: not_found.
 Status end_volume_lease(store::Draft& draft, model::VolumeLeaseId id, model::NodeId moved_to);
 
 // Returns why the holder of `lease` can't use the volume yet, for example because a task must stop

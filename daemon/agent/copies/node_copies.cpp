@@ -9,6 +9,7 @@
 #include <nlohmann/json.hpp>
 
 #include "core/base/text.hpp"
+#include "core/rules/local_volumes.hpp"
 #include "core/rules/mounts.hpp"
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
@@ -23,7 +24,7 @@
 namespace skep::agent {
 
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(CopyRecord, volume, holder, of_cluster, created, staging, paused,
-                                   stopped)
+                                   stopped, part, folder)
 
 namespace {
 
@@ -39,13 +40,19 @@ constexpr int kRecoveryAttempts = 12;  // for over a minute, which lets drivers 
 constexpr char kRecordSuffix[] = ".json";
 
 bool excludes_users(VolumeUsers users) {
-  return users != VolumeUsers::warn && users != VolumeUsers::refuse_standalone;
+  return users >= VolumeUsers::refuse;
+}
+
+// Whether `path` is `folder`, or lies below it.
+bool is_within(const std::string& path, const std::string& folder) {
+  return folder == "/" || (path + "/").starts_with(folder + "/");
 }
 
 // Returns why the running container `user` prevents a backup or restore of its volume, as text to
 // append to an error message. Returns null if the container is no obstacle.
 const char* objection(VolumeUsers rule, const Container& user) {
   switch (rule) {
+    case VolumeUsers::ignore:
     case VolumeUsers::warn:
     case VolumeUsers::pause:
       break;
@@ -74,18 +81,13 @@ Status check_room(const VolumeSize& needs, const archiver::Head& room) {
 
 }  // namespace
 
-asio::awaitable<Status> NodeCopies::run(VolumeCopy copy) {
-  const std::string name = copy.volume.name;
-  SKEP_CO_TRY(model::validate_volume_name(name));
-  if (copy.action == VolumeCopy::Action::release) {
-    if (held_.erase(name) == 0)
-      co_return fail(ErrorKind::deadline,
-                     "the containers of volume " + name + " resumed too early");
-    ended_.notify();
-  }
+asio::awaitable<Result<CopyRecord*>> NodeCopies::begin_copy(const VolumeCopy& copy,
+                                                            size_t records_max) {
+  const std::string& name = copy.volume.name;
+  SKEP_CO_TRY(model::validate_data_name(name));
   SKEP_CO_TRY_ASSIGN(const std::string holder, copy.lease.empty() ? random_hex_id() : copy.lease);
   const base::MonoTime limit = base::mono_time() + kEarlierCopyWait;
-  while (records_.contains(name) || records_.size() >= kVolumeCopiesMax) {
+  while (records_.contains(name) || records_.size() >= records_max) {
     if (base::mono_time() >= limit)
       co_return fail(
           ErrorKind::busy,
@@ -93,53 +95,86 @@ asio::awaitable<Status> NodeCopies::run(VolumeCopy copy) {
               ": another copy is in progress, or is being cleaned up; try again when it has ended");
     co_await ended_.changed_within(limit - base::mono_time());
   }
-  if (copy.action == VolumeCopy::Action::release) co_return Status();
-  CopyRecord& record = records_[name] = CopyRecord{name, holder, !copy.lease.empty()};
-  if (excludes_users(copy.users)) node_.volumes.reserve(name, holder);
-  const bool reads =
-      copy.action == VolumeCopy::Action::measure || copy.action == VolumeCopy::Action::backup;
-  asio::awaitable<Status> work = reads ? read(copy, record) : write(copy, record);
-  const Status done = co_await async::catching(std::move(work));
-  if (!done && done.error().kind == ErrorKind::cancelled) held_.clear();
-  if (done && copy.hold) {
-    held_.insert(name);
-    node_.background.start(hold(record));
-    co_return Status();
-  }
-  const bool names_volume = record.mount_failed;
+  co_return &(records_[name] = CopyRecord{name, holder, !copy.lease.empty()});
+}
+
+asio::awaitable<Status> NodeCopies::end_copy(CopyRecord& record) {
   const Status ended = co_await recover(record);
   if (ended) {
-    forget(name);
+    forget(record.volume);
   } else {
     node_.background.start(recover_later(record));
   }
+  co_return ended;
+}
+
+asio::awaitable<Status> NodeCopies::run(VolumeCopy copy) {
+  const std::string name = copy.volume.name;
+  SKEP_CO_TRY_ASSIGN(CopyRecord* const record, co_await begin_copy(copy, kVolumeCopiesMax));
+  if (excludes_users(copy.users)) node_.volumes.reserve(name, record->holder);
+  const bool reads =
+      copy.action == VolumeCopy::Action::measure || copy.action == VolumeCopy::Action::backup;
+  asio::awaitable<Status> work = reads ? read(copy, *record) : write(copy, *record);
+  const Status done = co_await async::catching(std::move(work));
+  const bool names_volume = record->mount_failed;
+  const Status ended = co_await end_copy(*record);
   if (!done && names_volume) co_return done;
   if (!done) co_return fail(done.error().within("volume " + name));
   if (!ended) co_return fail(ended.error().within("after volume " + name + " was copied"));
   co_return Status();
 }
 
-asio::awaitable<void> NodeCopies::hold(CopyRecord& record) {
-  base::MonoTime last_copy = base::mono_time();
-  while (held_.contains(record.volume) &&
-         base::mono_time() - last_copy < ArchiveProcess::kStepMax) {
-    if (records_.size() > held_.size()) last_copy = base::mono_time();
-    co_await ended_.changed_within(std::chrono::seconds(1));
+std::vector<std::string> NodeCopies::command(const char* action, const CopyRecord& record,
+                                             const std::string& path) const {
+  return {node_.options.archive_program, action, path, record.holder, record.part};
+}
+
+asio::awaitable<Result<archiver::PathType>> NodeCopies::locate(CopyRecord& record,
+                                                               archiver::PathType wanted) {
+  using enum archiver::PathType;
+  ArchiveProcess process(node_.loop);
+  SKEP_CO_TRY(process.start(command("locate", record, record.volume)));
+  const Result<archiver::Head> found =
+      co_await process.wait_for(archiver::Kind::room, ArchiveProcess::kStepMax);
+  co_await process.end();
+  SKEP_CO_TRY(found);
+  const std::string path = process.payload();
+  if (is_within(node_.options.data_dir, path))
+    co_return fail(ErrorKind::denied, "it contains skep's own data");
+  // A container may have put the link there, to have another folder read or replaced.
+  for (const auto& container : node_.table.list()) {
+    for (const ContainerMount& mount : container->mounts) {
+      if (path != record.volume && mount.type == model::MountType::bind && !mount.read_only &&
+          mount.source != record.volume && is_within(record.volume, mount.source))
+        co_return fail(ErrorKind::denied, "its path has a symbolic link, which " + container->name +
+                                              " may have made; mount the link's target instead");
+    }
   }
-  held_.erase(record.volume);
-  co_await recover_later(record);
+  const archiver::PathType type = found->type == missing ? wanted : found->type;
+  const size_t slash = path.rfind('/');
+  if (type == folder || type == file) {
+    record.folder = type == folder ? path : path.substr(0, std::max<size_t>(slash, 1));
+    record.part = type == folder ? "." : path.substr(slash + 1);
+  }
+  co_return found->type;
 }
 
 asio::awaitable<Status> NodeCopies::read(const VolumeCopy& copy, CopyRecord& record) {
-  if (copy.lease.empty()) SKEP_CO_TRY(node_.volumes.find(record.volume));  // mounting would make it
+  if (model::names_a_bind(record.volume)) {
+    SKEP_CO_TRY(co_await locate(record, archiver::PathType::missing));
+    if (record.part.empty()) co_return fail(ErrorKind::not_found, "no folder or file is there");
+  } else if (copy.lease.empty()) {
+    SKEP_CO_TRY(node_.volumes.find(record.volume));  // mounting would make it
+  }
   SKEP_CO_TRY_ASSIGN(const std::string path, co_await mount(record, Access::read));
   SKEP_CO_TRY(co_await suspend_users(copy, record));
   const model::WallTime since = node_.options.clock();
-  const char* pack = copy.plain ? "pack-plain" : "pack";
-  const char* action = copy.action == VolumeCopy::Action::measure ? "measure" : pack;
+  const char* action = copy.action == VolumeCopy::Action::measure ? "measure" : "pack";
+  const ArchiveProcess::Patience patience{ArchiveProcess::kStepMax, ArchiveProcess::kStepMax};
   ArchiveProcess process(node_.loop);
-  Status done = process.start({node_.options.archive_program, action, path, record.holder});
-  if (done) done = co_await copy.while_wanted(process.send_to(copy));
+  Status done = process.start(command(action, record, path));
+  if (done)
+    done = co_await copy.while_wanted(process.send_to(copy, archiver::Kind::done, patience));
   co_await process.end();
   co_return done&& excludes_users(copy.users) ? check_unused(record.volume, since) : done;
 }
@@ -155,12 +190,14 @@ asio::awaitable<Status> NodeCopies::write(const VolumeCopy& copy, CopyRecord& re
   SKEP_CO_TRY(co_await save(record));
   const char* action = copy.is_move ? "verify" : copy.plain ? "unpack-plain" : "unpack";
   ArchiveProcess process(node_.loop);
-  Status done = process.start({node_.options.archive_program, action, path, record.holder});
+  Status done = process.start(command(action, record, path));
   if (done) done = co_await copy.while_wanted(process.stage(copy.source));
   if (done) done = check_unused(record.volume, since);
   if (done && copy.is_move)
     done = co_await node_.volumes.relabel(record.volume, copy.volume.labels);
-  if (done && !copy.is_move) done = co_await set_spare(record.volume, /*spare=*/false);
+  const bool has_labels = !model::names_a_bind(record.volume);
+  if (done && has_labels && !copy.is_move)
+    done = co_await set_spare(record.volume, /*spare=*/false);
   // This label names the backup that the files are from, so it must not outlast them.
   const std::string origin = "skep.restored";
   Result<Volume> old = node_.volumes.find(record.volume);
@@ -169,7 +206,7 @@ asio::awaitable<Status> NodeCopies::write(const VolumeCopy& copy, CopyRecord& re
   if (done) done = co_await process.commit();
   co_await process.end();
   if (done) record.created = record.staging = false;
-  if (done && copy.volume.labels.contains(origin))
+  if (done && has_labels && copy.volume.labels.contains(origin))
     done = co_await node_.volumes.set_label(record.volume, origin, copy.volume.labels.at(origin));
   if (done && !copy.filled_from.empty())
     done =
@@ -180,7 +217,21 @@ asio::awaitable<Status> NodeCopies::write(const VolumeCopy& copy, CopyRecord& re
 asio::awaitable<Result<std::string>> NodeCopies::prepare_target(const VolumeCopy& copy,
                                                                 CopyRecord& record) {
   bool may_replace = copy.replace;
-  if (copy.lease.empty()) {
+  if (model::names_a_bind(record.volume)) {
+    using enum archiver::PathType;
+    const archiver::PathType wanted = copy.is_file ? file : folder;
+    SKEP_CO_TRY_ASSIGN(const archiver::PathType found, co_await locate(record, wanted));
+    if (found != missing && found != wanted)
+      co_return fail(ErrorKind::precondition, std::string("it isn't a ") +
+                                                  (copy.is_file ? "file" : "folder") +
+                                                  ", as in the archive; move it away");
+    if (found == missing && copy.action == VolumeCopy::Action::check) co_return record.folder;
+    ArchiveProcess process(node_.loop);
+    SKEP_CO_TRY(process.start(command("create", record, record.folder)));
+    const auto made = co_await process.wait_for(archiver::Kind::done, ArchiveProcess::kStepMax);
+    co_await process.end();
+    SKEP_CO_TRY(made);
+  } else if (copy.lease.empty()) {
     record.created = !node_.volumes.find(record.volume);
     if (record.created) SKEP_CO_TRY(co_await save(record));
     SKEP_CO_TRY_ASSIGN(const Volume volume, co_await node_.volumes.create(copy.volume));
@@ -199,6 +250,7 @@ asio::awaitable<Result<std::string>> NodeCopies::prepare_target(const VolumeCopy
 }
 
 asio::awaitable<Result<std::string>> NodeCopies::mount(CopyRecord& record, Access access) {
+  if (model::names_a_bind(record.volume)) co_return record.folder;
   model::Mount wanted;
   wanted.type = record.of_cluster ? model::MountType::cluster : model::MountType::volume;
   wanted.source = record.volume;
@@ -217,7 +269,7 @@ asio::awaitable<Result<std::string>> NodeCopies::mount(CopyRecord& record, Acces
 asio::awaitable<Result<archiver::Head>> NodeCopies::tidy(const CopyRecord& record,
                                                          std::string path) {
   ArchiveProcess process(node_.loop);
-  SKEP_CO_TRY(process.start({node_.options.archive_program, "tidy", path, record.holder}));
+  SKEP_CO_TRY(process.start(command("tidy", record, path)));
   const Result<archiver::Head> room =
       co_await process.wait_for(archiver::Kind::room, ArchiveProcess::kStepMax);
   co_await process.end();
@@ -240,9 +292,14 @@ asio::awaitable<Status> NodeCopies::set_spare(std::string volume, bool spare) {
 std::vector<std::shared_ptr<const Container>> NodeCopies::users_of(
     const std::string& volume) const {
   std::vector<std::shared_ptr<const Container>> users = node_.table.list();
-  std::erase_if(users, [&](const auto& row) {
-    return std::ranges::count(row->mounts, volume, &ContainerMount::name) == 0;
-  });
+  const auto uses = [&](const ContainerMount& mount) {
+    if (!model::names_a_bind(volume)) return mount.name == volume;
+    // A bind of a folder above it doesn't count, or an agent that binds / would use everything.
+    if (!model::names_a_bind(mount.source) || mount.type != model::MountType::bind) return false;
+    const std::string path = model::clean_path(mount.source);
+    return path == volume || (!mount.read_only && is_within(path, volume));
+  };
+  std::erase_if(users, [&](const auto& row) { return std::ranges::none_of(row->mounts, uses); });
   return users;
 }
 
@@ -258,9 +315,10 @@ asio::awaitable<Status> NodeCopies::suspend_users(const VolumeCopy& copy, CopyRe
     ids.insert(user->id);
     model::append_item(names, ", ", user->name);
   }
-  if (ids.empty() || copy.users == VolumeUsers::refuse_standalone) co_return Status();
+  if (ids.empty() || copy.users == VolumeUsers::ignore ||
+      copy.users == VolumeUsers::refuse_standalone)
+    co_return Status();
   if (copy.users == VolumeUsers::warn) {
-    if (copy.plain) co_return Status();  // for `skep backup`, where a label has asked for this
     co_await copy.warning("the volume is in use by " + names +
                           ", so the backup may be inconsistent: use --stop or --pause");
     co_return Status();
@@ -313,7 +371,7 @@ asio::awaitable<Status> NodeCopies::set_stopped(std::string id, bool stopped) {
 // memory. A reboot loses that record, but a backup changes no files, so nothing is left to undo by
 // then.
 asio::awaitable<Status> NodeCopies::save(CopyRecord record) {
-  const std::string name = record.volume + kRecordSuffix;
+  const std::string name = sha256_hex(record.volume) + kRecordSuffix;
   return node_.disk.run(
       [record, path = folder_ + name, in_memory = run_folder_ + name]() -> Status {
         const std::unique_ptr<storage::FileSystem> files = storage::machine_files();
@@ -363,6 +421,8 @@ asio::awaitable<Status> NodeCopies::recover(CopyRecord& record) {
 }
 
 asio::awaitable<Status> NodeCopies::recover_files(CopyRecord& record) {
+  if (record.staging && model::names_a_bind(record.volume))
+    SKEP_CO_TRY(co_await tidy(record, record.folder));
   const Result<Volume> volume = node_.volumes.find(record.volume);
   // Cleaning up requires the volume to be mounted. A local volume is simply mounted again. A
   // cluster volume must still be mounted for this backup or restore: it can't be mounted again once

@@ -2,7 +2,7 @@
 //
 // Each such operation (a "copy") mounts its volume as a container would, under its own holder id.
 // Before it changes anything, such as pausing a container, it writes an undo record to
-// DATA_DIR/copies/VOLUME.json. The same code applies that record after the copy and after a crash.
+// a file in DATA_DIR/copies. The same code applies that record after the copy and after a crash.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -19,14 +19,17 @@ namespace skep::agent {
 
 // What must be undone after a volume's backup, restore or move. Stored, to survive a crash.
 struct CopyRecord {
-  std::string volume;
+  std::string volume;  // or a bind's path
   std::string holder;
   bool of_cluster = false;          // a cluster volume; `holder` is then a volume lease's id
   bool created = false;             // the volume is removed again, unless it has data
   bool staging = false;             // the volume may have a staging folder
   std::set<std::string> paused{};   // ids of the containers paused for the copy
   std::set<std::string> stopped{};  // ids of the containers stopped for the copy
-  bool mount_failed = false;        // not stored; the error of a mount names the volume already
+  // The `part` of skep-archive's protocol, and the folder that has it. Set for a bind once it is found.
+  std::string part{};
+  std::string folder{};
+  bool mount_failed = false;  // not stored; the error of a mount names the volume already
 };
 
 class NodeCopies final : public VolumeCopies {
@@ -41,6 +44,7 @@ class NodeCopies final : public VolumeCopies {
   void begin();
 
   asio::awaitable<Status> run(VolumeCopy copy) override;
+  std::unique_ptr<VolumeCapture> capture() override;
   asio::awaitable<Status> set_spare(std::string volume, bool spare) override;
 
   // Returns the ids under which running backups and restores have mounted their volumes. These ids
@@ -49,8 +53,19 @@ class NodeCopies final : public VolumeCopies {
   std::set<std::string> holders() const;
 
  private:
-  // Keeps the containers of a finished backup paused until its hold ends, and then cleans up.
-  asio::awaitable<void> hold(CopyRecord& record);
+  class Capture;  // capture.cpp
+
+  // Waits a few seconds for the volume's previous copy, and adds a record for `copy`. Fails with
+  // `busy` if there are `records_max` already.
+  asio::awaitable<Result<CopyRecord*>> begin_copy(const VolumeCopy& copy, size_t records_max);
+  // Cleans up after a copy, and drops `record`. After an error, that goes on in the background.
+  asio::awaitable<Status> end_copy(CopyRecord& record);
+  // Says what is at the path of a bind. If that is a folder or a file, or is to become `wanted`, sets
+  // the record's folder and part. Errors: denied for a path that a copy must not touch.
+  asio::awaitable<Result<archiver::PathType>> locate(CopyRecord& record, archiver::PathType wanted);
+  // The arguments of skep-archive for `action` on the volume that is mounted at `path`.
+  std::vector<std::string> command(const char* action, const CopyRecord& record,
+                                   const std::string& path) const;
   asio::awaitable<Status> read(const VolumeCopy& copy, CopyRecord& record);
   asio::awaitable<Status> write(const VolumeCopy& copy, CopyRecord& record);
   // Mounts the volume for a restore, and creates it if it is missing. Fails if the volume lacks
@@ -90,7 +105,6 @@ class NodeCopies final : public VolumeCopies {
   const std::string folder_ = node_.options.data_dir + "/copies/";
   const std::string run_folder_ = node_.options.run_dir + "/copies/";  // used on a full disk
   std::map<std::string, CopyRecord> records_;                          // by volume
-  std::set<std::string> held_;  // the volumes in records_ that have a hold (VolumeCopy::hold)
   async::Signal ended_{node_.loop};
 };
 

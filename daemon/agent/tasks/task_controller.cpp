@@ -107,17 +107,26 @@ std::vector<std::string> nonlocal_volumes(const model::ContainerSpec& spec,
   for (const model::Mount& mount : spec.mounts) {
     if (!model::may_be_local(mount)) continue;
     const Result<Volume> found = volumes.find(mount.source);
-    if (found && !model::is_local({found->driver, found->options})) names.push_back(mount.source);
+    if (!found) continue;
+    model::Labels labels = mount.volume ? mount.volume->labels : model::Labels();
+    labels.insert(found->labels.begin(), found->labels.end());
+    const auto of_driver =
+        found->scope == "global" ? model::Storage::shared : model::Storage::local;
+    if (model::storage_of({found->driver, found->options}, labels, of_driver) !=
+        model::Storage::local)
+      names.push_back(mount.source);
   }
   return names;
 }
 
-// Returns those bind sources in `paths` that are on a shared file system, such as NFS. A path that
+// Returns the sources of the binds with data that are on a shared file system, such as NFS. A path that
 // can't be checked counts as local, the safe guess: its data isn't assumed to exist on other nodes.
-asio::awaitable<std::vector<std::string>> shared_binds(std::vector<std::string> paths,
+asio::awaitable<std::vector<std::string>> shared_binds(std::vector<model::Mount> mounts,
                                                        PathProbes& probes) {
   std::vector<std::string> shared;
-  for (const std::string& path : paths) {
+  for (const model::Mount& mount : mounts) {
+    if (!model::is_data_bind(mount)) continue;
+    const std::string& path = mount.source;
     const Result<PathKind> kind = co_await probes.kind_of(path, PathQuestion::sharing);
     if (!kind) base::log_warning("agent", "bind source path " + path + ": " + kind.error().message);
     if (kind == PathKind::shared) shared.push_back(path);
@@ -301,8 +310,8 @@ asio::awaitable<void> TaskController::step() {
 
 asio::awaitable<void> TaskController::prepare_step() {
   const Status prepared = co_await prepare();
-  const std::vector<std::string> shared = co_await shared_binds(
-      model::data_binds(container_.config().spec, stored_.assigned.service_labels), node_.paths);
+  const std::vector<std::string> shared =
+      co_await shared_binds(container_.config().spec.container.mounts, node_.paths);
   model::TaskStatus& status = stored_.status;
   status.local_address = bridge_address(stored_.container.endpoints);
   status.binds_files_only = container_.binds_files_only().value_or(status.binds_files_only);

@@ -75,7 +75,11 @@ asio::awaitable<Status> ArchiveProcess::receive() {
 }
 
 asio::awaitable<Status> ArchiveProcess::send(archiver::Kind kind, std::string payload) {
-  const archiver::Head head{.kind = kind, .size = static_cast<uint32_t>(payload.size())};
+  return send(archiver::Head{kind}, std::move(payload));
+}
+
+asio::awaitable<Status> ArchiveProcess::send(archiver::Head head, std::string payload) {
+  head.size = static_cast<uint32_t>(payload.size());
   const std::array<asio::const_buffer, 2> parts = {asio::buffer(&head, sizeof head),
                                                    asio::buffer(payload)};
   boost::system::error_code error;
@@ -102,11 +106,13 @@ asio::awaitable<Status> ArchiveProcess::pass_on(const VolumeCopy& copy) {
   co_return taken ? Status() : fail(ErrorKind::cancelled, "the client has left");
 }
 
-asio::awaitable<Status> ArchiveProcess::send_to(const VolumeCopy& copy) {
-  while (head_.kind != archiver::Kind::done) {
-    SKEP_CO_TRY(co_await unless_silent(receive(), kStepMax));
-    SKEP_CO_TRY(co_await unless_silent(pass_on(copy), kStepMax, "the client"));
-  }
+asio::awaitable<Status> ArchiveProcess::send_to(const VolumeCopy& copy, archiver::Kind last,
+                                                Patience patience) {
+  do {
+    SKEP_CO_TRY(co_await unless_silent(receive(), patience.storage));
+    const Status passed = co_await unless_silent(pass_on(copy), patience.client, "the client");
+    if (!passed) co_return fail(ErrorKind::cancelled, passed.error().message);
+  } while (head_.kind != last);
   co_return Status();
 }
 

@@ -26,8 +26,18 @@ class ArchiveProcess {
 
   // Starts the process. The first argument is the program's path. Call once.
   Status start(std::vector<std::string> arguments);
-  // For the `measure` and `pack` commands: passes the program's output to the callbacks of `copy`.
-  asio::awaitable<Status> send_to(const VolumeCopy& copy);
+  // The time limits for one message of the program, and for one piece that the client takes.
+  struct Patience {
+    std::chrono::minutes storage;
+    std::chrono::minutes client;
+  };
+  // Passes the program's output to the callbacks of `copy`, up to a message of the kind `last`.
+  asio::awaitable<Status> send_to(const VolumeCopy& copy, archiver::Kind last, Patience patience);
+  // Sends one message to the program.
+  asio::awaitable<Status> send(archiver::Head head, std::string payload);
+  // The last message that was received.
+  const archiver::Head& head() const { return head_; }
+  const std::string& payload() const { return payload_; }
   // For the `unpack` and `verify` commands: sends the archive from `source` to the process, and
   // waits until the process has handled all of it. Unpacked files stay in a staging folder until
   // commit().

@@ -1,5 +1,6 @@
 // Backups and restores ("copies") of this node's volumes, as tar with zstd. A move is a backup on
-// one node and a restore on another.
+// one node and a restore on another. A *capture* reads several volumes as they were at one moment.
+// In place of a volume's name, all of them take the path of a bind mount.
 //
 // Only one copy runs per volume. When it ends, or at the next start of skepd after a crash, paused
 // or stopped containers are resumed and partial files are cleaned up. Tasks are never stopped here:
@@ -8,6 +9,7 @@
 #pragma once
 
 #include <functional>
+#include <memory>
 #include <string>
 
 #include "daemon/agent/volumes/volumes.hpp"
@@ -24,6 +26,7 @@ struct VolumeSize {
 // What a backup or restore does about running containers that mount the volume. With `refuse`,
 // `pause` and `stop`, no other container can mount it meanwhile.
 enum class VolumeUsers : uint8_t {
+  ignore,
   warn,
   refuse_standalone,  // fails if a standalone container uses the volume; tasks may run
   refuse,
@@ -37,17 +40,13 @@ struct VolumeCopy {
     backup,
     check,  // runs only the initial checks of a restore, and changes nothing
     restore,
-    release,  // ends the hold of a backup; fails if that has ended already
   };
   Action action = Action::backup;
   VolumeSpec volume;  // a restore creates it if it is missing
   std::string lease;  // for a cluster volume: the id of the volume lease that has attached it here
   VolumeUsers users = VolumeUsers::warn;
-  bool plain = false;  // the archive isn't compressed, so that restic can deduplicate it
-  // For a backup: its containers stay paused afterwards, so that their other volumes can be copied
-  // in the same state. The hold ends with Action::release, when the client of another copy leaves,
-  // or when this node has copied nothing for two minutes.
-  bool hold = false;
+  bool plain = false;    // the archive of a restore isn't compressed, as a capture's isn't
+  bool is_file = false;  // the path of a bind that a restore finds missing is to be a file
   // The backup or restore runs its cancellable steps through this callback. The callback awaits the
   // given coroutine, and cancels it if the API client disconnects.
   std::function<boost::asio::awaitable<Status>(boost::asio::awaitable<Status>)> while_wanted;
@@ -68,6 +67,37 @@ struct VolumeCopy {
   std::string filled_from;  // if not empty, the volume's label kStackFilledLabel after the restore
 };
 
+// What a capture has found at a name.
+struct CapturedVolume {
+  enum class Type : uint8_t { missing, folder, file, special };  // special: a socket or a device
+  Type type = Type::missing;
+  uint64_t bytes = 0;      // on its disk
+  bool is_staged = false;  // a staging copy has its files, so the pause needn't last for the upload
+  VolumeSpec settings{};   // empty for a bind
+};
+
+// Reads several volumes as they were at one moment. Call add() for each volume, then take(), then
+// send() for each, and always end(). No call may be cancelled, and only one may be pending.
+class VolumeCapture {
+ public:
+  virtual ~VolumeCapture() = default;
+
+  // Mounts the volume. Unless `copy.users` is `ignore`, makes the first pass of a staging copy while
+  // its containers run. Uses the volume's name, the lease and the output callbacks of `copy`, here
+  // and later. A name that is missing or special isn't added. Errors: as VolumeCopies::run().
+  virtual boost::asio::awaitable<Result<CapturedVolume>> add(VolumeCopy copy) = 0;
+  // Pauses or stops the containers, and completes the staging copies. Returns true if those have all
+  // files; the containers then run again. Otherwise they wait until all volumes are sent.
+  virtual boost::asio::awaitable<Result<bool>> take() = 0;
+  // Sends the volume `name` as a tar. May be repeated, except for a volume without a staging copy
+  // whose containers have resumed. Errors: invalid if it can't be sent now.
+  virtual boost::asio::awaitable<Status> send(std::string name) = 0;
+  // Whether containers wait for this capture.
+  virtual bool holds_containers() const = 0;
+  // Resumes the containers, and deletes the staging copies.
+  virtual boost::asio::awaitable<void> end() = 0;
+};
+
 class VolumeCopies {
  public:
   virtual ~VolumeCopies() = default;
@@ -76,6 +106,8 @@ class VolumeCopies {
   // cancelled. Errors: not_found; conflict if the volume is in use or has data; busy; exhausted;
   // invalid for a bad archive; deadline if the storage or the client hangs; the driver's.
   virtual boost::asio::awaitable<Status> run(VolumeCopy copy) = 0;
+  // Begins a capture, which must not outlive this object.
+  virtual std::unique_ptr<VolumeCapture> capture() = 0;
   // Sets or clears the label that marks a volume as the old copy that `volume move` left behind.
   // Errors: not_found; conflict if `spare` is true and the volume is in use.
   virtual boost::asio::awaitable<Status> set_spare(std::string volume, bool spare) = 0;

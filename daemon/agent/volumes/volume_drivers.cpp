@@ -151,6 +151,10 @@ asio::awaitable<void> VolumeDrivers::restore(Driver& driver) {
 
 asio::awaitable<Status> VolumeDrivers::restore_first(Driver& driver) {
   SKEP_CO_TRY_ASSIGN(driver.scope, co_await driver.named.driver->scope());
+  for (const std::string& name : options_.shared_volume_drivers) {
+    if (name == driver.named.name || name == driver.named.other_name) driver.scope = "global";
+  }
+  if (driver.scope == "global") options_.description_changed();
   SKEP_CO_TRY(co_await read_cluster_support(driver));
   SKEP_CO_TRY(co_await adopt(driver));
   drivers::RestoreSource source = [this, &driver] { return plan(driver); };
@@ -274,6 +278,15 @@ std::vector<model::ClusterDriver> VolumeDrivers::cluster_drivers() const {
     if (driver->cluster) all.push_back(*driver->cluster);
   }
   return all;
+}
+
+std::vector<std::string> VolumeDrivers::shared_drivers() const {
+  std::set<std::string> names(options_.shared_volume_drivers.begin(),
+                              options_.shared_volume_drivers.end());
+  for (const auto& driver : drivers_) {
+    if (driver->scope == "global") names.insert({driver->named.name, driver->named.other_name});
+  }
+  return {names.begin(), names.end()};
 }
 
 asio::awaitable<Status> VolumeDrivers::read_cluster_support(Driver& driver) {

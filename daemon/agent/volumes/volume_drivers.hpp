@@ -97,6 +97,8 @@ class VolumeDrivers {
   asio::awaitable<Status> await_inventories();
   // The drivers that support cluster volumes, according to their last reported capabilities.
   std::vector<model::ClusterDriver> cluster_drivers() const;
+  // The names and ids of the drivers with the scope "global", by their word or by the configuration.
+  std::vector<std::string> shared_drivers() const;
   // Asks the drivers for their capabilities again in the background. A reload or a plugin's start
   // may have changed the answer.
   void refresh_all();

@@ -42,7 +42,6 @@ std::string with_warnings(std::string answer, const std::vector<std::string>& wa
 
 Answer create_service(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
-  const store::Row<model::Cluster> cluster = store->cluster();
   SKEP_CO_TRY_ASSIGN(model::ServiceSpec spec, requested_spec(request));
   SKEP_CO_TRY(model::refuse_system_name(spec.name));
   SKEP_CO_TRY(login_is_usable(request.registry_auth.value_or("")));
@@ -51,7 +50,8 @@ Answer create_service(Context& context, const Request& request, Exchange&) {
   pin_stored_image(*store, nullptr, spec.task);
   std::vector<std::string> warnings =
       co_await context.image_lookups.complete(context.images, nullptr, &spec.task);
-  SKEP_CO_TRY(settle_spec(spec, nullptr, cluster->spec, warnings));
+  SKEP_CO_TRY_ASSIGN(store, need_store(context));
+  SKEP_CO_TRY(settle_spec(spec, nullptr, *store, warnings));
   manager::CreateService create{spec};
   SKEP_CO_TRY_ASSIGN(const std::string id, co_await context.control.write(std::move(create)));
   co_return Response::json(with_warnings(docker_json::created_to_json(id), warnings), 201)
@@ -162,14 +162,13 @@ Answer update_service(Context& context, const Request& request, Exchange&) {
     SKEP_CO_TRY_ASSIGN(const auto network, find_network(*store, attachment.target));
     attachment.target = network->id.str();
   }
-  const store::Row<model::Cluster> cluster = store->cluster();
   SKEP_CO_TRY(may_steer_group(request.principal, *store, after, before.get()));
   pin_stored_image(*store, &before->task, after.task);
-  // Don't use `store` below: the pointer is valid only until this coroutine is next suspended.
   std::vector<std::string> warnings =
       co_await context.image_lookups.complete(context.images, &before->task, &after.task);
   SKEP_CO_TRY(keep_data_settings(after, *before, warnings));
-  SKEP_CO_TRY(settle_spec(after, before.get(), cluster->spec, warnings));
+  SKEP_CO_TRY_ASSIGN(store, need_store(context));  // the pointer doesn't outlive a suspension
+  SKEP_CO_TRY(settle_spec(after, before.get(), *store, warnings));
   SKEP_CO_TRY_ASSIGN(const std::optional<int64_t> canary, request.query_number("canary"));
   if (canary.value_or(1) < 1)
     co_return fail(ErrorKind::invalid, "query canary: must be at least 1");

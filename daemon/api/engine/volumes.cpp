@@ -7,15 +7,16 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 
+#include "core/rules/features.hpp"
 #include "core/rules/mounts.hpp"
 #include "core/rules/roles.hpp"
-#include "core/rules/validate.hpp"
 #include "core/rules/volume_steps.hpp"
 #include "core/store/volumes.hpp"
 #include "daemon/agent/volumes/volumes.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/filters.hpp"
+#include "daemon/api/skep/volume_records.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
@@ -219,7 +220,7 @@ Answer create_volume(Context& context, const Request& request, Exchange&) {
       asked.cluster->sharing = model::VolumeSharing::all;
     }
   }
-  SKEP_CO_TRY(model::validate_backup_label(asked.labels));
+  SKEP_CO_TRY(model::validate_data_labels(asked.labels));
   if (asked.cluster) co_return co_await create_cluster_volume(context, *asked.cluster);
   agent::VolumeSpec wish{asked.name, asked.driver, asked.options, asked.labels};
   SKEP_CO_TRY_ASSIGN(const agent::Volume volume, co_await context.volumes.create(std::move(wish)));
@@ -373,11 +374,14 @@ const Routes kVolumeRoutes = {
      Fresh::required},
     {"DELETE", kVolumeSnapshotPath, &change_cluster_volume<VolumeChange::Kind::remove_snapshot>,
      Role::admin, Fresh::required},
-    {"POST", "/volumes/create", &create_volume, Role::deploy, Fresh::preferred},
-    {"POST", "/volumes/prune", &prune, Role::deploy},
+    {"POST", "/volumes/create", &create_volume, Role::deploy, Fresh::preferred, kBodyBytesMax,
+     &record_made_volume},
+    {"POST", "/volumes/prune", &prune, Role::deploy, Fresh::no, kBodyBytesMax,
+     &record_pruned_volumes},
     {"GET", "/volumes", &list_volumes, Role::read, Fresh::preferred},
     {"GET", "/volumes/{name...}", &inspect_volume, Role::read, Fresh::preferred},
-    {"DELETE", "/volumes/{name...}", &remove_volume, Role::deploy, Fresh::preferred},
+    {"DELETE", "/volumes/{name...}", &remove_volume, Role::deploy, Fresh::preferred, kBodyBytesMax,
+     &record_removed_volume},
 };
 
 }  // namespace skep::api

@@ -55,8 +55,8 @@ struct Context {
   // top`) doesn't hold up `docker stats`.
   async::BlockingWork kernel_reads{2};
   Records records{loop.get_executor()};
-  async::NameLocks role_locks{loop.get_executor()};  // see wait_for_role_lock() in routing.cpp
-  std::weak_ptr<void> backup_turn{};  // held by the backup job that runs on this node
+  async::NameLocks role_locks{loop.get_executor()};     // see wait_for_role_lock() in routing.cpp
+  async::NameLocks feature_locks{loop.get_executor()};  // a feature's begin with its name
 };
 
 using Handler = Answer (*)(Context& context, const Request& request, Exchange& exchange);
@@ -81,6 +81,12 @@ using model::Role;
 // A value for Route::body_max. It allows a body of any size, which the handler reads with
 // Exchange::read_body().
 inline constexpr uint64_t kStreamedBody = UINT64_MAX;
+inline constexpr uint64_t kBodyBytesMax = 4 << 20;  // the default; far above the largest spec
+
+// Stores what a request has changed on `node`. It runs on the manager that took the request from the
+// user, after the successful `response`, whose body may be a worker's. An error replaces that.
+using Recorder = asio::awaitable<Status> (*)(Context& context, const Request& request,
+                                             model::NodeId node, const Response& response);
 
 // Maps a method and a path pattern, such as "/nodes/{id}/update", to a handler. {name} matches one
 // path segment, and {name...} several. If two routes match, the earlier one wins.
@@ -90,7 +96,8 @@ struct Route {
   Handler handler;
   Role needs;  // the lowest role that may call it; checked before the body is read
   Fresh fresh = Fresh::no;
-  uint64_t body_max = 4 << 20;  // bytes; far above the largest spec
+  uint64_t body_max = kBodyBytesMax;
+  Recorder record = nullptr;
 };
 
 // Each list of routes is defined in the file that has its handlers.
@@ -117,6 +124,7 @@ extern const Routes kAttachRoutes;
 extern const Routes kArchiveRoutes;
 extern const Routes kVolumeCopyRoutes;
 extern const Routes kVolumeLeaseRoutes;
+extern const Routes kVolumeRecordRoutes;
 extern const Routes kImageRoutes;
 extern const Routes kImageTransferRoutes;
 extern const Routes kDiskUsageRoutes;
@@ -126,10 +134,8 @@ extern const Routes kFileRoutes;
 extern const Routes kNetRoutes;
 extern const Routes kVolumeRoutes;
 extern const Routes kSnapshotRoutes;
-extern const Routes kRestoreRoutes;
 extern const Routes kPluginRoutes;
 extern const Routes kUserRoutes;
-extern const Routes kBackupRoutes;
 extern const Routes kPageRoutes;
 extern const Routes kStoredImageRoutes;
 extern const Routes kDockerPluginRoutes;
@@ -153,9 +159,6 @@ asio::awaitable<Status> resolve_standalone_networks(
 // allowed to create such a container.
 Result<agent::StandaloneContainer*> standalone_owner(Context& context, const Request& request,
                                                      const std::string& reference = "");
-
-// Starts the scheduled backups that are this manager's to make. Runs until it is cancelled.
-asio::awaitable<void> make_scheduled_backups(Context& context);
 
 // Logs an audit line saying that the request's user did `what`, regardless of the log level. A
 // modifying request is audited automatically when it ends; handlers call this only to log earlier.

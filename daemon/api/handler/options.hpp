@@ -28,8 +28,10 @@ struct Options {
   std::vector<std::string> names;        // more host names for that listener's certificate
   // A request that has begun is refused if nothing more arrives for this long.
   std::chrono::nanoseconds silence_max = std::chrono::seconds(30);
-  // The words that run the `skep` command against this daemon, as an administrator.
-  std::vector<std::string> own_client{};
+  // For the programs that a feature starts: the folder that has them, and the path of the socket at
+  // which they reach this API as an administrator.
+  std::string programs_dir{};
+  std::string admin_socket{};
 };
 
 }  // namespace skep::api

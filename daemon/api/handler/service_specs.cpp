@@ -16,6 +16,7 @@
 #include "core/rules/roles.hpp"
 #include "core/rules/service_warnings.hpp"
 #include "core/scheduler/groups.hpp"
+#include "core/store/volume_records.hpp"
 #include "core/update/match.hpp"
 #include "daemon/agent/containers/log_request.hpp"
 #include "daemon/agent/images/task_images.hpp"
@@ -178,7 +179,8 @@ std::vector<std::string> rollback_warnings(const model::ServiceSpec& present,
 }
 
 Status settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,
-                   const model::ClusterSpec& cluster, std::vector<std::string>& warnings) {
+                   const store::View& store, std::vector<std::string>& warnings) {
+  const model::ClusterSpec& cluster = store.cluster()->spec;
   SKEP_TRY(agent::check_log_patterns("TaskTemplate.LogDriver", model::log_driver_of(spec.task)));
   SKEP_TRY(settle_schedule(spec));
   if (before) keep_template(before->task, spec);
@@ -199,7 +201,8 @@ Status settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,
     if (is_nodes_own || model::is_chosen(spec.task.log_driver)) logs.reset();
   }
   if (before) warn_of_anonymous_volumes(*before, spec, warnings);
-  for (std::string& one : model::service_warnings(spec)) warnings.push_back(std::move(one));
+  for (std::string& one : model::service_warnings(spec, store::local_in(store)))
+    warnings.push_back(std::move(one));
   return {};
 }
 

@@ -49,6 +49,6 @@ std::vector<std::string> rollback_warnings(const model::ServiceSpec& present,
 // Finishes `spec` just before it is stored, by setting the fields that Docker's JSON lacks.
 // `before` is the service's current spec, or null. May append to `warnings`. Errors: invalid.
 Status settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,
-                   const model::ClusterSpec& cluster, std::vector<std::string>& warnings);
+                   const store::View& store, std::vector<std::string>& warnings);
 
 }  // namespace skep::api

@@ -13,7 +13,6 @@
 #include <ctime>
 #include <fstream>
 
-#include "core/backup/backups.hpp"
 #include "core/model/stack.hpp"
 #include "core/status/services.hpp"
 #include "daemon/api/handler/lookup.hpp"
@@ -86,24 +85,10 @@ void add_service_metrics(Exposition& out, const store::View& store, const model:
             "1 for the state of the service's latest update, if it had one."}});
 }
 
-void add_backup_metrics(Exposition& out, const store::View& store) {
-  if (!store.cluster()) return;
-  const model::Backups& backups = store.cluster()->backups;
-  // Labels: none
-  out.add({}, {{"skep_backup_last_success_timestamp_seconds", backups.succeeded_at.unix_ns / 1e9,
-                "When the last complete backup ended, or 0."},
-               {"skep_backup_failed", !backups.failure.empty(), "1 if the last backup failed."},
-               {"skep_backup_overdue", !backup::why_overdue(backups, base::wall_now()).empty(),
-                "1 if a scheduled backup is more than an hour late."},
-               {"skep_backup_uncovered_volumes", backup::uncovered(store).size(),
-                "Volumes that `skep status` reports as not covered by a backup."}});
-}
-
 }  // namespace
 
 void add_cluster_metrics(Exposition& out, const store::View& store) {
   store.each_node([&](const auto& node) { add_member_metrics(out, *node); });
-  add_backup_metrics(out, store);
   std::map<model::TaskState, size_t> tasks;
   std::map<model::ServiceId, TaskFailures> errors;
   store.each_task([&](const store::Row<model::Task>& task) {

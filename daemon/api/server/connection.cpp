@@ -43,6 +43,8 @@ constexpr uint32_t kReaderBytesMax = 64 * 1024;
 constexpr size_t kFieldMax = 60 * 1024;  // per header field stored by Beast
 // How long an idle connection stays open. It is long, because closing can race with a new request.
 constexpr std::chrono::minutes kIdleMax{10};
+// For a body with the query `slow=1`: it comes from a repository, whose link may stall for minutes.
+constexpr std::chrono::minutes kSlowBodySilenceMax{15};
 
 // A request parser that survives huge header fields. Beast stores a field's length in 16 bits, and
 // throws on a longer one where we can't catch it. So such fields are dropped, and X-Registry-Auth
@@ -147,6 +149,7 @@ class HttpConnection final : public Connection, public StreamExchange {
   std::map<std::string, std::string> fields_;  // of the response
   unsigned http_version_ = 11;
   bool expects_continue_ = false;
+  std::chrono::nanoseconds silence_max_{};
   bool keep_alive_ = true;
   bool upgrade_ = false;
   bool is_head_ = false;
@@ -188,6 +191,7 @@ asio::awaitable<bool> HttpConnection::serve_one() {
   parser.body_limit(std::numeric_limits<uint64_t>::max());  // until the route is known
   parser.header_limit(header_max_);
   is_head_ = keep_alive_ = expects_continue_ = streaming_ = hijacked_ = false;
+  silence_max_ = context_.options.silence_max;
   const error_code failure = co_await read_part(parser, Part::header);
   if (failure == http::error::end_of_stream) co_return false;
   if (failure) co_return co_await send(error_response(parse_error(failure, header_max_)));
@@ -210,6 +214,8 @@ asio::awaitable<bool> HttpConnection::serve_one() {
     admitted = fail(route.error());
   } else if ((*route)->body_max == kStreamedBody) {
     request.streams_body = true;
+    if (request.principal.role == Role::admin && request.query_flag("slow"))
+      silence_max_ = kSlowBodySilenceMax;
   } else {
     const uint64_t role_max = request.principal.role == Role::read ? kReaderBytesMax : UINT64_MAX;
     admitted = co_await read_whole_body(parser, std::min(role_max, (*route)->body_max));
@@ -256,7 +262,7 @@ asio::awaitable<error_code> HttpConnection::read_part(Parser& parser, Part part)
         co_return error_code(http::error::header_limit);
     }
     asio::steady_timer deadline(context_.loop, kIdleMax);
-    if (parser.got_some()) deadline.expires_after(context_.options.silence_max);
+    if (parser.got_some()) deadline.expires_after(silence_max_);
     const asio::mutable_buffer room = buffer_.prepare(kReadBytes);
     const auto read =
         co_await (stream_->read_some(room) || deadline.async_wait(asio::use_awaitable));

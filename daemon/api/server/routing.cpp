@@ -10,6 +10,7 @@
 
 #include "core/base/text.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
+#include "daemon/api/handler/lookup.hpp"
 #include "daemon/api/remote/forwarding.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/log.hpp"
@@ -177,6 +178,21 @@ asio::awaitable<Response> response_of(const Route& route, Context& context, cons
   }
 }
 
+// Calls the route's recorder, if this is the manager that took the request from the user.
+asio::awaitable<Status> record_request(const Route& route, Context& context, const Request& request,
+                                       const Response& response) {
+  const store::View* store = context.control.store();
+  if (!route.record || !store || request.forwarded || response.already_sent ||
+      response.status >= 300)
+    co_return Status();
+  model::NodeId node = context.control.membership().node;
+  if (!request.node.empty()) {
+    SKEP_CO_TRY_ASSIGN(const store::Row<model::Node> named, find_node(*store, request.node));
+    node = named->id;
+  }
+  co_return co_await route.record(context, request, node, response);
+}
+
 // Formats " NAME=VALUE" for the audit log. Escapes spaces, so a value can't forge further fields.
 std::string audit_field(std::string_view name, std::string_view value) {
   if (value.empty()) return "";
@@ -282,8 +298,7 @@ Dispatcher::Dispatcher() {
                                kRolloutRoutes,
                                kStackRoutes,
                                kComposeRoutes,
-                               kBackupRoutes,
-                               kRestoreRoutes};
+                               kVolumeRecordRoutes};
   for (const DaemonFeature* feature : daemon_features()) {
     if (feature->routes) lists.push_back(*feature->routes);
   }
@@ -351,6 +366,8 @@ std::vector<Route> Dispatcher::routes() const {
 asio::awaitable<Response> run_handler(const Route& route, Context& context, const Request& request,
                                       Exchange& exchange) {
   Response response = co_await response_of(route, context, request, exchange);
+  const Status recorded = co_await record_request(route, context, request, response);
+  if (!recorded) response = error_response(recorded.error());
   if (route.method == "GET" || (route.needs == Role::read && response.audited.empty()))
     co_return response;
   audit(request, audit_text(request, response));

@@ -24,6 +24,7 @@
 #include "daemon/api/socket/handover.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/async/spawn.hpp"
+#include "daemon/features.hpp"
 #include "daemon/transport/tunnel.hpp"
 #include "sdk/os/descriptor.hpp"
 
@@ -175,7 +176,9 @@ ApiServer::ApiServer(asio::io_context& loop, manager::Control& control, agent::N
     : impl_(std::make_unique<Impl>(loop, control, node, drivers, std::move(options))) {
   impl_->recorders.start(record_usage(impl_->context));
   impl_->recorders.start(record_loop_lag(impl_->context));
-  impl_->recorders.start(make_scheduled_backups(impl_->context));
+  for (const DaemonFeature* feature : daemon_features()) {
+    if (feature->start_with_api) feature->start_with_api(impl_->context, impl_->recorders);
+  }
   control.serve_tunnels([this](transport::OwnedTunnel tunnel, model::Principal principal) {
     // A manager is opening a tunnel to call this node's API. The limit below counts connections of
     // every kind. Clients of the Unix sockets and TCP ports together can use only four fifths of

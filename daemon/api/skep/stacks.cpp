@@ -153,7 +153,7 @@ Status settle_in_stack(const store::View& store, const docker_json::StackDeploy&
   if (before && before->mode.index() != spec.mode.index()) before = nullptr;
   if (before) spec.task.force_update = before->task.force_update;
   if (before && deploy.keeps_replicas.contains(spec.name)) spec.mode = before->mode;
-  SKEP_TRY(settle_spec(spec, before, store.cluster()->spec, own));
+  SKEP_TRY(settle_spec(spec, before, store, own));
   if (before && before->task == spec.task && docker_json::spec_differences(*before, spec).empty()) {
     spec = *before;
     return {};

@@ -4,11 +4,11 @@
 //   POST /measure?users=         like /backup, but only counts the bytes and files
 //   POST /restore?users=&lease=&replace=&move=&like=&bytes=&files=&filled-from=   extracts the body
 //   POST /check                  runs only the initial checks of /restore, with the same query
-//   POST /resume?users=refuse    resumes the containers that /backup?hold=1 has left paused
 //   POST /spare, DELETE /spare   marks or unmarks the volume as an old copy left by a move
 //
 // `users` says what to do about containers that mount the volume. `lease` is a volume lease's id.
-// With `plain=1`, the archive of a backup or a restore is a tar without zstd.
+// NAME may be the escaped path of a bind; a restore takes it for a file if `file=1`. With `plain=1`,
+// the archive of a restore is a tar without zstd.
 // `move` is the JSON with which to create a moved volume, and `like` the same for a restored one.
 // agent::VolumeCopy explains the rest.
 //
@@ -25,6 +25,7 @@
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/http/http.hpp"
+#include "daemon/api/skep/volume_records.hpp"
 
 namespace skep::api {
 namespace {
@@ -37,7 +38,10 @@ Result<agent::VolumeCopy> asked_copy(CopyAction action, const Request& request,
   using enum agent::VolumeUsers;
   std::map<std::string_view, agent::VolumeUsers> rules = {{"refuse", refuse}, {"stop", stop}};
   if (action == CopyAction::measure || action == CopyAction::backup)
-    rules.insert({{"warn", warn}, {"refuse-standalone", refuse_standalone}, {"pause", pause}});
+    rules.insert({{"ignore", ignore},
+                  {"warn", warn},
+                  {"refuse-standalone", refuse_standalone},
+                  {"pause", pause}});
   const auto rule = rules.find(request.query_value("users"));
   if (rule == rules.end()) return fail(ErrorKind::invalid, "query users: unknown or missing");
   agent::VolumeCopy copy;
@@ -45,7 +49,7 @@ Result<agent::VolumeCopy> asked_copy(CopyAction action, const Request& request,
   copy.volume.name = request.parameter("name");
   copy.users = rule->second;
   copy.plain = request.query_flag("plain");
-  copy.hold = action == CopyAction::backup && request.query_flag("hold");
+  copy.is_file = request.query_flag("file");
   copy.lease = request.query_value("lease");
   if (!copy.lease.empty() && !model::TaskId::parse(copy.lease))
     return fail(ErrorKind::invalid, "query lease: not an id");
@@ -109,9 +113,8 @@ const Routes kVolumeCopyRoutes = {
     {"POST", "/skep/v1/volumes/{name}/backup", &read_volume<CopyAction::backup>, Role::admin},
     {"POST", "/skep/v1/volumes/{name}/measure", &read_volume<CopyAction::measure>, Role::admin},
     {"POST", "/skep/v1/volumes/{name}/restore", &write_volume<CopyAction::restore>, Role::admin,
-     Fresh::no, kStreamedBody},
+     Fresh::no, kStreamedBody, &record_filled_volume},
     {"POST", "/skep/v1/volumes/{name}/check", &write_volume<CopyAction::check>, Role::admin},
-    {"POST", "/skep/v1/volumes/{name}/resume", &write_volume<CopyAction::release>, Role::admin},
     {"POST", "/skep/v1/volumes/{name}/spare", &mark_spare, Role::admin},
     {"DELETE", "/skep/v1/volumes/{name}/spare", &mark_spare, Role::admin},
 };

@@ -113,6 +113,14 @@ asio::awaitable<Result<HealthByNode>> gather_node_health(Context& context, Role 
   co_return all;
 }
 
+// Collects the facts for which other nodes must be asked. The rules of gather_node_health() apply.
+asio::awaitable<Result<status::Facts>> gather_facts(Context& context, Role role) {
+  status::Facts facts{};
+  SKEP_CO_TRY_ASSIGN(facts.node_health, co_await gather_node_health(context, role));
+  if (context.control.leader()) facts.lost_images = co_await context.control.lost_images();
+  co_return facts;
+}
+
 }  // namespace
 
 // --- the feed of cluster changes, which all clients of GET /skep/v1/watch share
@@ -125,7 +133,7 @@ struct ClusterFeed {
   std::shared_ptr<const ClusterSnapshot> snapshot;  // the newest; null before the first
   std::deque<std::string> lines;  // the last differences, which lead to `snapshot`
   uint64_t lines_made = 0;
-  HealthByNode node_health;
+  status::Facts facts{};  // from gather_facts()
   // The store's applied index and the leader's id when `snapshot` was taken. A new snapshot is
   // taken when either changes, or at `due_at`.
   std::pair<uint64_t, model::NodeId> snapshot_version;
@@ -148,13 +156,13 @@ constexpr std::chrono::seconds kNodeHealthRestMin{15};
 constexpr std::chrono::milliseconds kNodeHealthRestPerNode{200};
 
 // Takes a snapshot of the cluster's objects and status, and passes it to `use` on a worker thread.
-asio::awaitable<Status> with_snapshot(Context& context, HealthByNode node_health,
+asio::awaitable<Status> with_snapshot(Context& context, status::Facts facts,
                                       std::function<void(ClusterSnapshot)> use) {
   LargeRead read = co_await LargeRead::begin(context);
   SKEP_CO_TRY(read.store());
   std::shared_ptr<const store::View> view = read.shared_store();
-  const status::Facts facts{context.options.now(), context.control.leader(),
-                            std::move(node_health)};
+  facts.now = context.options.now();
+  facts.leader = context.control.leader();
   const model::NodeId self = context.control.membership().node;
   const auto take = [&] {
     use(take_cluster_snapshot(std::move(view), facts, self));
@@ -179,7 +187,7 @@ FeedStep renew_snapshot(Context& context, ClusterFeed& feed) {
     if (before) line = difference_line(before, snapshot);
     next = std::make_shared<const ClusterSnapshot>(std::move(snapshot));
   };
-  SKEP_CO_TRY(co_await with_snapshot(context, feed.node_health, compare));
+  SKEP_CO_TRY(co_await with_snapshot(context, feed.facts, compare));
   feed.snapshot = std::move(next);
   feed.lines_made += !line.empty();
   if (!line.empty()) feed.lines.push_back(std::move(line));
@@ -189,9 +197,9 @@ FeedStep renew_snapshot(Context& context, ClusterFeed& feed) {
 }
 
 FeedStep renew_node_health(Context& context, ClusterFeed& feed) {
-  SKEP_CO_TRY_ASSIGN(feed.node_health, co_await gather_node_health(context, Role::deploy));
+  SKEP_CO_TRY_ASSIGN(feed.facts, co_await gather_facts(context, Role::deploy));
   feed.due_at = {};
-  co_return kNodeHealthRestMin + kNodeHealthRestPerNode* std::ssize(feed.node_health);
+  co_return kNodeHealthRestMin + kNodeHealthRestPerNode* std::ssize(feed.facts.node_health);
 }
 
 asio::awaitable<void> repeat_while_watched(Context& context, std::weak_ptr<ClusterFeed> watched,
@@ -264,11 +272,10 @@ Answer watch_cluster(Context& context, const Request& request, Exchange& exchang
 }
 
 Answer cluster_status(Context& context, const Request& request, Exchange&) {
-  SKEP_CO_TRY_ASSIGN(HealthByNode node_health,
-                     co_await gather_node_health(context, request.principal.role));
+  SKEP_CO_TRY_ASSIGN(status::Facts facts, co_await gather_facts(context, request.principal.role));
   std::string text;
   const auto keep = [&text](ClusterSnapshot snapshot) { text = std::move(snapshot.status); };
-  SKEP_CO_TRY(co_await with_snapshot(context, std::move(node_health), keep));
+  SKEP_CO_TRY(co_await with_snapshot(context, std::move(facts), keep));
   co_return Response::json(std::move(text));
 }
 

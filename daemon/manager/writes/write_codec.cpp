@@ -212,7 +212,7 @@ void fields(auto& visit, Is<Write> auto& value) {
   SKEP_WRITE(model::VolumeChange, change_volume, FromModel{write});
   SKEP_WRITE(model::StackChange, change_stack, FromModel{write});
   SKEP_WRITE(model::FeatureRequest, feature_request, OfFeature{write});
-  SKEP_WRITE(model::Backups, change_backups, FromModel{write});
+  SKEP_WRITE(model::VolumeNews, volume_news, FromModel{write});
   SKEP_WRITE(CreateFile<model::Config>, create_config, write);
   SKEP_WRITE(UpdateFile<model::Config>, update_config, write);
   SKEP_WRITE(RemoveFile<model::Config>, remove_config, write);

@@ -6,7 +6,6 @@
 
 #include <algorithm>
 
-#include "core/backup/backups.hpp"
 #include "core/planner/volumes/leases.hpp"
 #include "core/requests/feature_level.hpp"
 #include "core/requests/file_requests.hpp"
@@ -18,6 +17,7 @@
 #include "core/requests/volume_requests.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/service_warnings.hpp"
+#include "core/store/volume_records.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::manager {
@@ -121,7 +121,7 @@ struct Performer {
     SKEP_TRY_ASSIGN(const model::ServiceId made, requests::create_service(draft, write.spec, ids));
     // Log the warnings. The API's answer has them too, but `docker stack deploy` discards them when
     // it creates a service.
-    for (const std::string& warning : model::service_warnings(write.spec)) {
+    for (const std::string& warning : model::service_warnings(write.spec, store::local_in(draft))) {
       base::log_warning("manager", "service " + write.spec.name + ": " + warning);
     }
     return made.str();
@@ -181,8 +181,8 @@ struct Performer {
   Result<std::string> operator()(const model::FeatureRequest& write) {
     return nothing(model::apply_feature_request(draft, write, ids, now));
   }
-  Result<std::string> operator()(const model::Backups& write) {
-    return nothing(backup::replace(draft, write));
+  Result<std::string> operator()(const model::VolumeNews& write) {
+    return nothing(requests::note_volume(draft, write));
   }
   Result<std::string> operator()(const AddUser& write) {
     return nothing(requests::add_user(draft, write.added));

@@ -150,7 +150,7 @@ using Write =
     std::variant<UpdateCluster, UpdateNode, RemoveNode, CreateService, UpdateService, RemoveService,
                  AdmitNode, JoinGroup, LeaveGroup, AddUser, RemoveUser, AddImage, RemoveImage,
                  model::VolumeChange, LeaseVolumes, EndVolumeLease, ClaimVolume, model::StackChange,
-                 model::FeatureRequest, model::Backups, PromoteCanary, RebalanceService, RunJob,
+                 model::FeatureRequest, model::VolumeNews, PromoteCanary, RebalanceService, RunJob,
                  RollbackService, CreateNetwork, RemoveNetwork SKEP_FILE_KINDS(SKEP_FILE_WRITES)>;
 #undef SKEP_FILE_WRITES
 

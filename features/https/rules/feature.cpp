@@ -8,7 +8,7 @@
 
 #include "core/base/text.hpp"
 #include "core/base/time_text.hpp"
-#include "core/planner/restore_plan.hpp"
+#include "core/rules/features.hpp"
 #include "core/status/status.hpp"
 #include "features/https/rules/names.hpp"
 #include "features/https/rules/proxy.hpp"
@@ -52,7 +52,7 @@ std::string assess_names(const store::View& view, model::WallTime now,
 }
 
 // The private CA's certificates aren't copied, because it signs new ones at once.
-std::vector<model::FeatureRequest> restore_requests(const planner::RestoreContext& context) {
+std::vector<model::FeatureRequest> restore_requests(const model::RestoreContext& context) {
   std::vector<model::FeatureRequest> requests;
   context.saved.each<model::Certificate>([&](const store::Row<model::Certificate>& one) {
     const store::Row<model::Secret> secret = context.saved.get(one->secret);

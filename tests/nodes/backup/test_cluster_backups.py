@@ -4,45 +4,32 @@ SPDX-License-Identifier: Apache-2.0
 """
 import contextlib
 import ctypes
-import json
 import os
 import signal
 import subprocess
-from pathlib import Path
 
 import pytest
 
+from backups import PASSWORD, Repository, clear, labelled_volume, problems, sftp_repository, share, stalled_upload, without_staging
 from harness import BUSYBOX, Matching, after, background, containing, eventually, needs, node1, node2, node3, run
-from sshd import SSHD, start_sshd
+from sshd import SSHD
 from volume_files import described, ends, fill, new_volume, path_of, serve, start, users_become
 
 pytestmark = [pytest.mark.cluster(3), needs("restic")]
 REPOSITORY = node1.folder / "repository"
-PASSWORD = "correct horse"
 CREATE = "service create --stop-signal KILL --label skep.backup=live"
-RESTIC = ("env", f"RESTIC_PASSWORD={PASSWORD}", "restic", "--no-cache", "-r", REPOSITORY)
+KEPT = ("loose", "db", "data")  # later tests build on these, and each removes all else
+repository = Repository(REPOSITORY)
+RESTIC, snapshots, saved = repository.restic, repository.snapshots, repository.saved
 
 
 def init(*arguments, password=PASSWORD, **options):
     return node1.skep("backup init --password-file -", *arguments, input=password + "\n", stderr=subprocess.STDOUT, **options)
 
 
-def snapshots(tag):
-    return json.loads(run(*RESTIC, "snapshots", "--no-lock", "--json", "--tag", tag))
-
-
-def saved():
-    """{volume: its snapshot} of the newest backup."""
-    backup = json.loads(run(*RESTIC, "dump", "--no-lock", "--tag", "skep-backup", "latest", "/backup.json"))
-    return {one["Name"]: one["Snapshot"] for one in backup["Volumes"]}
-
-
 def saved_file(volume, name):
-    return run("sh", "-c", f'"$@" | tar -xO --wildcards "*{name}"', "-", *RESTIC, "dump", saved()[volume], f"/{volume}.tar")
-
-
-def problems(node=node1):
-    return [one["What"] for one in node.get("/skep/v1/status")["Problems"] if one["Check"] == "backups"]
+    text, = repository.texts(volume, name)
+    return text
 
 
 def state(node=node1):
@@ -55,16 +42,10 @@ def label(value):
 
 @contextlib.contextmanager
 def stalled_run():
-    """Yields the client of a backup whose restic is frozen while the volume `data` is streamed."""
-    client = start("backup run")
-    pattern = f"^restic .*{node1.get('/swarm')['ID']}.*=data.tar"
-    pid = int(eventually(lambda: run("pgrep", "-f", pattern), every_s=0.02).split()[0])
-    os.kill(pid, signal.SIGSTOP)
-    users_become("data", 2, ["paused"])
-    assert PASSWORD not in Path(f"/proc/{pid}/cmdline").read_text()
-    yield client
-    with contextlib.suppress(ProcessLookupError):
-        os.kill(pid, signal.SIGCONT)
+    """Yields the client of a backup whose restic is frozen while the volume `data` is streamed, and its container is paused."""
+    with without_staging(node2), stalled_upload("data") as client:
+        users_become("data", 2, ["paused"])
+        yield client
 
 
 def test_bad_settings_create_no_repository():
@@ -82,7 +63,7 @@ def test_bad_settings_create_no_repository():
 
 
 def test_restic_alone_reads_a_volume_back(tmp_path):
-    fill(new_volume("loose", 3, "--label skep.backup=pause"))
+    fill(labelled_volume("loose", node3))
     assert "Created" in init(REPOSITORY, "--keep", "last=1", "--schedule", "@yearly")
     assert node1.skep("backup run") == Matching(r"^Backup \w{8} is complete")
     run("sh", "-c", '"$@" | tar -x --numeric-owner --acls --xattrs --xattrs-include="*"', "-",
@@ -135,7 +116,7 @@ def test_a_label_chooses_the_volume_of_a_running_service():
 def test_a_failed_volume_keeps_its_last_good_copy_and_holds_up_no_other():
     good = saved()
     label("exec:echo no database; exit 3")
-    node1.skep("backup run", fails="no database\n.*its command exited with 3")
+    node1.skep("backup run", fails="(?s)^no database\n.*its command exited with 3")
     label("pause")
     with stalled_run() as client:
         node1.skep("backup run", fails="is running")
@@ -144,9 +125,9 @@ def test_a_failed_volume_keeps_its_last_good_copy_and_holds_up_no_other():
     now = saved()
     assert now["data"] == good["data"] and now["loose"] != good["loose"]
     node3.playground("crash")
-    node1.skep("backup run", fails=f"the volumes of {node3.name}")
+    node1.skep("backup run", fails=f"no new copy of .*volume loose of {node3.name}")
     assert saved() == now
-    assert node1.skep("backup ls --format {{.State}}").split() == ["complete"] + ["partial"] * 3
+    assert node1.skep("backup ls --format {{.State}}").split() == ["complete", "partial"]  # last=1 counts each kind
     assert problems() == ["the last backup failed"]
     for node in (node2, node3):
         node.playground("start")
@@ -177,7 +158,7 @@ def test_the_volumes_of_one_replica_are_from_one_moment():
         eventually(lambda: node1.exec("pair.1", "cat /b/rows"))
         node1.skep("backup run")
         assert saved_file("aa", "rows").count("x") - saved_file("bb", "rows").count("x") in (0, 1)
-    node1.skep("service rm pair")
+    clear(*KEPT)
 
 
 @pytest.mark.endurance
@@ -195,37 +176,35 @@ def test_a_restore_fails_if_a_pinned_image_is_gone():
 @pytest.mark.endurance
 @after(test_restic_alone_reads_a_volume_back)
 def test_volumes_are_still_saved_when_their_tasks_are_gone():
-    share = node2.folder / "share"
-    share.mkdir()
+    folder = node2.folder / "share"
+    folder.mkdir()
     node1.skep("node update --availability pause", node1.name)  # it never gets the volume
     node1.skep(f"{CREATE} --name each --mode global --constraint node.hostname!={node2.name} -d --mount source=own,target=/own",
                BUSYBOX, "sleep", "999")
-    node1.skep(f"{CREATE} --name sharer --constraint node.hostname=={node2.name} --mount source=share,target=/share,"
-               f"volume-opt=type=none,volume-opt=o=bind,volume-opt=device={share}", BUSYBOX, "sleep", "999")
+    node1.skep(f"{CREATE} --name sharer --constraint node.hostname=={node2.name} --mount source=share,target=/share,{share(folder)}",
+               BUSYBOX, "sleep", "999")
     node3.container("each")
     assert "--pause" not in node1.skep("backup run", stderr=subprocess.STDOUT)
     node1.skep("node update --availability drain", node3.name)
     node1.skep("service scale sharer=0")
-    for root in share, path_of("own", 3):
+    for root in folder, path_of("own", 3):
         (root / "file").write_text("late")
     node1.skep("backup run")
     assert saved_file("own", "file") == saved_file("share", "file") == "late"
-    node1.skep("service rm each sharer")
-    for node in node1, node3:
-        node1.skep("node update --availability active", node.name)
+    clear(*KEPT)
 
 
 @pytest.mark.endurance
 @after(test_restic_alone_reads_a_volume_back)
 def test_a_replaced_volume_remembers_its_backup():
     for name in "left", "right":
-        (new_volume(name, 3, "--label skep.backup=pause") / "file").write_text("saved")
+        (labelled_volume(name, node3) / "file").write_text("saved")
     node1.skep("backup run")
     node1.skep("backup restore --volume left --replace")
     assert node3.get("/volumes/left")["Labels"] == {"skep.backup": "pause", "skep.restored": saved()["left"]}
     node3.pipeline("skep volume backup right - | skep volume restore --replace left -")
     node1.skep("backup restore --volume left", fails="has data")
-    node3.skep("volume rm left right")
+    clear(*KEPT)
 
 
 @pytest.mark.endurance
@@ -261,12 +240,12 @@ def test_no_task_starts_after_an_interrupted_restore_until_it_is_repeated_or_aba
     change()
     run(*RESTIC, "unlock")
     run(*RESTIC, "forget", good["two"])
-    node1.skep(restore, fails="(?s)--abandon.*stopped at volume two")
+    node1.skep(restore, status=1, fails="(?s)WARNING: a restore is unfinished.*--abandon.*Not restored: volume two")
     node1.skep("backup restore --volume one --replace --detach")
     stays_down()
     assert "one, two" in node1.skep("backup restore --abandon")
     eventually(lambda: node1.exec("duo.1", "cat /one/file /two/file"), "saved\nnew")
-    node1.skep("service rm duo")
+    clear(*KEPT)
 
 
 @pytest.mark.endurance
@@ -278,37 +257,37 @@ def test_a_volume_is_saved_on_a_node_that_a_constraint_rules_out():
     node1.skep("service update -d narrow --constraint-add node.labels.absent==1")
     users_become("kept", 3, [])
     node1.skep("backup run")
-    node1.skep("service rm narrow")
+    clear(*KEPT)
     assert saved_file("kept", "file") == "kept"
 
 
 @pytest.mark.endurance
 @after(test_restic_alone_reads_a_volume_back)
 def test_a_share_is_saved_although_no_task_has_mounted_it():
-    share = node2.folder / "unmounted"
-    share.mkdir()
-    (share / "file").write_text("shared")
-    node2.skep(f"volume create -o type=none -o o=bind -o device={share} by-hand")
+    folder = node2.folder / "unmounted"
+    folder.mkdir()
+    (folder / "file").write_text("shared")
+    node1.skep(f"--node {node2.name} volume create --label skep.shared=true -o type=none -o o=bind -o device={folder} by-hand")
     node1.skep(f"{CREATE} --name never --replicas 0 --constraint node.hostname=={node2.name} --mount source=by-hand,target=/a "
-               "--mount source=unborn,target=/b "
-               f"--mount source=declared,target=/c,volume-opt=type=none,volume-opt=o=bind,volume-opt=device={share}", BUSYBOX)
+               f"--mount source=unborn,target=/b --mount source=declared,target=/c,{share(folder)}", BUSYBOX)
     node1.skep("backup run")
     assert saved_file("by-hand", "file") == saved_file("declared", "file") == "shared"
-    assert "declared" not in node2.skep("volume ls -q")
-    node2.skep("volume rm by-hand")
-    node1.skep("backup run", fails="no new copy of volume by-hand: [^;]*; run `skep volume create`[^;]*$")
-    node1.skep("service rm never")
+    assert set(node2.skep("volume ls -q").split()) - set(KEPT) == {"by-hand"}
+    node2.skep("volume rm by-hand")  # the managers still know how to mount it
+    (folder / "file").write_text("later")
+    node1.skep("backup run")
+    assert saved_file("by-hand", "file") == "later"
+    clear(*KEPT)
 
 
 @pytest.mark.endurance
 @after(test_restic_alone_reads_a_volume_back)
 def test_volumes_are_saved_although_their_tasks_were_gone_before_any_backup():
-    share = node2.folder / "slots"
-    share.mkdir()
+    folder = node2.folder / "slots"
+    folder.mkdir()
     create = f"{CREATE} --constraint node.hostname=={node2.name}"
     sources = ("share-{{.Task.Slot}}", "padded-{{printf `%03s` .Task.Slot}}", "{{if eq .Task.Slot `2`}}second{{else}}others{{end}}")
-    shares = (f"--mount=source={source},target=/{index},volume-opt=type=none,volume-opt=o=bind,volume-opt=device={share}"
-              for index, source in enumerate(sources))
+    shares = (f"--mount=source={source},target=/{index},{share(folder)}" for index, source in enumerate(sources))
     node1.skep(create + " --name slots --replicas 2 --mount source=both-{{.Task.Slot}}-{{.Node.Hostname}},target=/a",
                *shares, BUSYBOX, "sleep", "999")
     each = f"{create} --name each --mode global --label skep.anonymous-volumes=keep --mount target=/a"
@@ -324,25 +303,24 @@ def test_volumes_are_saved_although_their_tasks_were_gone_before_any_backup():
     node1.skep("backup run")
     left_behind = {"share-2", "padded-002", "second", both, anonymous}
     assert (left_behind | strangers) & set(saved()) == left_behind
-    eventually(lambda: node2.skep("volume rm", both))
+    eventually(lambda: node1.skep(f"--node {node2.name} volume rm", both))
     node1.skep("service update -d each --label-add skep.backup=off")
     node1.skep("backup run")
     assert {"share-2", both, anonymous} & set(saved()) == {"share-2"}
-    node1.skep("service rm slots each")
+    clear(*KEPT)
 
 
 @pytest.mark.endurance
 @after(test_restic_alone_reads_a_volume_back)
 def test_a_restore_stops_the_tasks_of_a_share_on_all_nodes():
-    share = node2.folder / "everywhere"
-    share.mkdir()
-    node1.skep(f"{CREATE} --name wide --mode global --mount source=wide,target=/wide,"
-               f"volume-opt=type=none,volume-opt=o=bind,volume-opt=device={share}", BUSYBOX, "sleep", "999")
+    folder = node2.folder / "everywhere"
+    folder.mkdir()
+    node1.skep(f"{CREATE} --name wide --mode global --mount source=wide,target=/wide,{share(folder)}", BUSYBOX, "sleep", "999")
     before = {node.container("wide") for node in (node1, node2, node3)}
     node1.skep("backup run")
     node1.skep("backup restore --volume wide --replace")
     assert not before & {node.container("wide") for node in (node1, node2, node3)}
-    node1.skep("service rm wide")
+    clear(*KEPT)
 
 
 @pytest.mark.endurance
@@ -352,7 +330,7 @@ def test_a_command_waits_for_the_task_that_an_update_starts():
                "--label", "skep.backup=exec:echo $AGE >/dumps/file", BUSYBOX, "sleep", "999")
     node1.skep("service update -d slow --env-add AGE=new --stop-signal KILL")
     node1.skep("backup run")
-    node1.skep("service rm slow")
+    clear(*KEPT)
     assert saved_file("dumps", "file") == "new"
 
 
@@ -402,14 +380,9 @@ def test_a_full_or_absent_repository_is_one_sentence():
 @after(test_a_label_chooses_the_volume_of_a_running_service)
 def test_the_next_leader_keeps_the_schedule_over_sftp():
     label("pause")
-    home = node3.folder
-    run("ssh-keygen", "-qt", "ed25519", "-N", "", "-f", home / "key")
-    (home / "known").write_text(f"{node3.address} {(home / 'key.pub').read_text()}")
-    (home / "passwd").write_text("root:*:0:0::/:/bin/sh\nsshd:*:99:99::/:/bin/false\n")
-    start_sshd(node3, home / "passwd", f"HostKey {home}/key\nAuthorizedKeysFile {home}/key.pub\nSubsystem sftp internal-sftp")
-    remote = (f"sftp:root@{node3.address}:{home}/repository", "--ssh-key", home / "key")
+    remote, known_hosts = sftp_repository(node3)
     init(*remote, fails="Host key verification failed")
-    init(*remote, "--known-hosts", home / "known", "--keep", "last=5")
+    init(*remote, "--known-hosts", known_hosts, "--keep", "last=5")
     node1.promote(node2, node3)
     with stalled_run() as client:
         node1.playground("crash")
@@ -420,4 +393,4 @@ def test_the_next_leader_keeps_the_schedule_over_sftp():
     eventually(lambda: state(node2)["LastSuccess"], within_s=150)
     assert node3.skep("backup ls") == Matching(r"complete +2 ")
     node2.skep("backup off")
-    assert problems(node2) == ["no backup covers data"]
+    assert problems(node2) == ["no backup covers data and 1 more"]

@@ -12,11 +12,11 @@ from subprocess import STDOUT
 
 import pytest
 
-import harness
 import images
 from acme import OUTSIDE, Pebble, point
-from harness import (CEPH, FROM_OUTSIDE, HTTPD, SKEP, TREE, Cluster, Matching, Node, after, background, curl, eventually, needs, node1,
-                     node2, node3, playground, run)
+from backups import renamed_node
+from harness import (BUSYBOX, CEPH, FROM_OUTSIDE, HTTPD, SKEP, TREE, Cluster, Matching, after, background, curl, eventually, needs,
+                     node1, node2, node3, playground, run)
 from sites import Sites
 
 WEED = TREE / "out/seaweedfs/bin/weed"  # `./dev test --all` fetches it from conda-forge if micromamba is installed
@@ -94,9 +94,7 @@ def new():
 
 
 def new_node(number):
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(harness, "PREFIX", "new")
-        node = Node(number)
+    node = renamed_node(number)
     node.address = f"{NET}.{10 + number}"
     return node
 
@@ -137,7 +135,7 @@ def test_a_busy_cluster_is_saved_by_its_schedule_and_then_lost(bucket, before, t
         before["sites"] = sites = Sites(ca.root)
         sites.wait_for(HOST, "/who")
     before.update(serial=sites.serial(HOST), ca=node1.skep("https ca"))
-    push(harness.BUSYBOX, "team/web:1")  # the service stays with the earlier build
+    push(BUSYBOX, "team/web:1")  # the service stays with the earlier build
     node1.exec("shop_web.1", "echo cat >/uploads/picture; echo dog >/anonymous/picture")
     sql(node1, "create table orders (id serial primary key, filler text)")
     node1.docker("exec -d shop_db.1 sh -c", "while :; do echo \"insert into orders (filler) values (repeat('x', 999));"
@@ -172,7 +170,7 @@ def test_bad_input_and_a_dry_run_change_nothing(bucket, new, tmp_path):
     restore(new, bucket, "", fails="give one of --all")
     restore(new, bucket, "--stack nothing", fails="no backup has a stack nothing")
     restore(new, bucket, "--volume nothing", fails="no backup has a volume nothing")
-    restore(new, bucket, "--all --backup 12345678", fails="no such backup")
+    restore(new, bucket, "--all --backup 12345678", fails="has no backup 12345678")
     restore(new, bucket, "--all --substitute nobody=new1", fails="nobody isn't a node that was lost")
     restore(new, bucket, "--all --dry-run", fails="Not restored: service cache: cache has no backup.*--allow-empty")
     assert new.skep("service ls -q") == new.skep("secret ls -q") == new.skep("volume ls --all-nodes -q") == ""
@@ -184,8 +182,10 @@ def test_an_interrupted_restore_keeps_its_finished_volumes_and_starts_no_service
     with background(SKEP, "-H", new.host, "backup", "restore", "--all", *bucket.flags.split(), output=output, stderr=STDOUT):
         eventually(output.read_text, Matching("Restored volume"), within_s=180, every_s=0.05)
         bucket.server.send_signal(signal.SIGSTOP)
+        job = new.pids("process:skep-backup")
     try:
-        eventually(lambda: new.shell("pgrep -f 'backup [j]ob' || true"), "")
+        assert job
+        eventually(lambda: new.pids("process:skep-backup"), [])
     finally:
         bucket.server.send_signal(signal.SIGCONT)
     assert new.skep("service ls -q") == ""
@@ -221,7 +221,9 @@ def test_data_is_overwritten_only_with_a_flag(bucket, new):
     new.exec("shop_web.1", "echo fish >/uploads/picture")
     new.skep("stack rm shop")
     new.skep("backup restore --all", fails="several clusters")
-    new.skep("backup restore --stack shop", fails="has data; add --replace")
+    new.skep("backup restore --stack shop", fails="has data; add --replace to overwrite it, or --skip-existing")
+    skipped = new.skep("backup restore --stack shop --skip-existing --dry-run", stderr=STDOUT)
+    assert skipped == Matching(r"Keeping volume shop_uploads on \w+\.")
     new.skep("backup restore --stack shop --replace", timeout_s=300)
     eventually(lambda: new.exec("shop_web.1", "cat /uploads/picture"), "bird")
 
@@ -242,7 +244,8 @@ def test_a_cluster_volume_and_the_volumes_of_a_global_service_come_back(new_clus
     for node, volume in (node1, "disk"), (node1, "own"), (node2, "own"):
         eventually(lambda: node.skep("volume rm", volume))
     eventually(lambda: node1.skep("volume ls --cluster -q"), "")
-    node1.skep("backup restore --all", fails="Not restored: cluster volume disk and its services")
+    node1.skep("backup restore --all", status=1,
+               fails="(?s)Not restored: volume disk: create it.*Not restored: service db: create the cluster volume disk")
     for node in node1, node2:
         assert node.exec(node.container("each"), "cat /data/file") == node.name
     node1.skep(create)

@@ -82,6 +82,9 @@ class FakeControl final : public manager::Control {
   asio::awaitable<manager::ImageCopies> image_copies() override {
     co_return manager::ImageCopies();
   }
+  asio::awaitable<std::set<std::string>> lost_images() override {
+    co_return std::set<std::string>();
+  }
   asio::awaitable<Result<std::vector<std::string>>> stored_blobs() override {
     co_return fail(not_here());
   }
@@ -171,6 +174,7 @@ class FakeContainers final : public agent::Containers {
 class FakeCopies final : public agent::VolumeCopies {
  public:
   asio::awaitable<Status> run(agent::VolumeCopy) override { co_return fail(not_here()); }
+  std::unique_ptr<agent::VolumeCapture> capture() override { return nullptr; }
   asio::awaitable<Status> set_spare(std::string, bool) override { co_return fail(not_here()); }
 };
 

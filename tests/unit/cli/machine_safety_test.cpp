@@ -81,19 +81,15 @@ TEST_CASE("an ssh target that now leads to another machine isn't touched") {
 
 TEST_CASE("only volumes whose data is nowhere else prevent a removal") {
   const Json volumes = Json::parse(R"({"Volumes": [{"Name": "db", "Scope": "local"},
-      {"Name": "ceph", "Scope": "global"}, {"Name": "share", "Options": {"type": "nfs4"}},
+      {"Name": "disk", "Driver": "mine", "Scope": "local"}, {"Name": "labelled"},
+      {"Name": "bound", "Options": {"type": "none", "o": "bind", "device": "/srv/x"}},
+      {"Name": "ceph", "Driver": "rbd", "Scope": "global"}, {"Name": "share", "Options": {"type": "nfs4"}},
       {"Name": "moved", "Labels": {"skep.spare-copy": ""}}]})");
-  const Json claims =
-      Json::parse(R"([{"Node": "0", "Volume": "/srv/db"}, {"Node": "1", "Volume": "/x"}])");
-  const Json tasks = Json::parse(R"([{"Spec": {"ContainerSpec": {"Mounts": [
-      {"Type": "bind", "Source": "/srv/db"}, {"Type": "bind", "Source": "/srv/unclaimed"},
-      {"Type": "bind", "Source": "/srv/site", "ReadOnly": true}, {"Type": "volume", "Source": "ceph"},
-      {"Type": "bind", "Source": "/var/lib/docker/volumes/"},
-      {"Type": "bind", "Source": "/var/lib/docker/volumes/old/_data"},
-      {"Type": "bind", "Source": "/var/run/docker.sock"}]}}}])");
-  CHECK(volumes_at_stake({.id = "0"}, volumes, claims, tasks) ==
-        std::vector<std::string>{"db", "/srv/db", "/srv/unclaimed",
-                                 "/var/lib/docker/volumes/old/_data"});
+  const Json records = Json::parse(R"([{"Name": "/srv/db", "State": "confirmed"},
+      {"Name": "/srv/gone", "State": "lost"}, {"Name": "removed-there", "State": "confirmed"},
+      {"Name": "labelled", "State": "confirmed", "Shared": true}])");
+  CHECK(volumes_at_stake(records, volumes) ==
+        std::vector<std::string>{"/srv/db", "db", "disk", "bound"});
 }
 
 TEST_CASE("a release is newer than its candidates") {

@@ -99,3 +99,23 @@ TEST_CASE("a playground that can't be inspected counts as up") {
     return !started && started.error().message.find("already up in") != std::string::npos;
   }));
 }
+
+// Regression: `down` emptied a folder that was mounted into the playground's.
+TEST_CASE("removing a playground deletes nothing through a mount") {
+  skep::testing::need_root();
+  const skep::testing::TemporaryFolder folder;
+  const Layout layout{{.dir = folder.file("playground")}};
+  const std::filesystem::path inside = layout.node(1).dir / "mine";
+  std::filesystem::create_directories(inside);
+  std::filesystem::create_directory(folder.file("mine"));
+  std::ofstream(folder.file("mine/file")) << "data";
+  REQUIRE(save_layout(layout));
+  CHECK(on_another_machine([&] {
+    if (!hide("/run") || mount("proc", "/proc", "proc", 0, nullptr) != 0 ||
+        mount(folder.file("mine").c_str(), inside.c_str(), nullptr, MS_BIND, nullptr) != 0)
+      return false;
+    const skep::Status ended = down(layout.settings);
+    return !ended && ended.error().message.find("is a mount") != std::string::npos;
+  }));
+  CHECK(std::filesystem::exists(folder.file("mine/file")));
+}

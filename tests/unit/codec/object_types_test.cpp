@@ -186,6 +186,26 @@ TEST_CASE("a cluster volume and a hold round-trip, and an unknown state is refus
   CHECK(codec::decode(message).error().message == "volume: attachments: state: unknown value 99");
 }
 
+TEST_CASE("news of a volume round-trips with its record") {
+  using namespace skep::model;
+  const ServiceMount mount{"db", 1, "shop", "data", "/data", {{"a", "b"}}, {9}};
+  const VolumeNews news{VolumeNews::Kind::gone,
+                        {{{1, 2}},
+                         samples::task().meta,
+                         "data",
+                         {{3, 4}},
+                         "node1",
+                         VolumeRecord::State::gone,
+                         true,
+                         true,
+                         true,
+                         VolumeDriverConfig{"disk", {{"a", "b"}}},
+                         {{"a", "b"}},
+                         {mount}}};
+  survives<proto::VolumeNews>(news);
+  sample_is_full<proto::VolumeNews>(news);
+}
+
 TEST_CASE("a volume claim round-trips, also before its first move") {
   model::VolumeClaim claim{{{1, 2}}, samples::task().meta, "db", 1, "data", {{3, 4}}, "b", "a",
                            {{5, 6}}};

@@ -48,8 +48,12 @@ inline model::Cluster cluster() {
   c.https = {"https://ca.test", "roots",   "a@b.test",           true,
              {"lan"},           "proxy:1", {"node.role==worker"}};
   c.https_keys = {"account key", "thumbprint", "sites' root", "sites' key"};
-  c.backups = {3,        "/backups", "{}",   {{1, 2}}, "@daily", "last=2", {{4}, {5}, {6}, {7}},
-               {{3, 4}}, {8},        "full", {"data"}};
+  c.backups = {3,        "/backups",           "{}",     {{1, 2}}, "@daily",
+               "last=2", {{4}, {5}, {6}, {7}}, {{3, 4}}, "1MB",    {8}};
+  c.backups.runs = {{{1}, {2}, "4f2a91c0", true, 3, "full"}};
+  c.backups.pauses = {{"db", std::chrono::seconds(1)}};
+  c.backups.copies = {{"data@1", {1}, 2, true}};
+  c.backups.substitutes = {{"old", "new"}};
   const model::PlatformManifest manifest{"amd64", "sha256:b", "manifest", 3};
   c.images = {{"docker.io/library/app:1", "sha256:a", "index", 1, 2, {manifest}, {97}, true, "c"}};
   c.unlock_key = "SWMKEY-1-k";
@@ -72,6 +76,7 @@ inline model::Node node() {
   n.description.low_on_disk = true;
   n.description.boot_id = 7;
   n.description.disk_is_dead = true;
+  n.description.shared_drivers = {"rclone"};
   n.description.shutting_down = true;
   n.description.feature_level = model::FeatureLevel{7};
   n.description.routes = {{{0xc0a80100}, 24}};

@@ -125,7 +125,7 @@ TEST_CASE("every write round-trips through the wire format") {
       model::StackChange{
           "app", 1, "alice", 2, true, {{.name = "net"}}, {config}, {config}, {service}, {"old"}},
       model::FeatureRequest{"feature", "data"},
-      model::Backups{.revision = 2, .location = "/backups"},
+      model::VolumeNews{model::VolumeNews::Kind::made, {.name = "data", .node = id}},
       PromoteCanary{service_id},
       RebalanceService{service_id},
       RunJob{service_id, true},

@@ -1,12 +1,17 @@
-// Tests which volumes a backup saves, which manager starts it, and what `skep status` says of it.
+// Tests which manager starts a backup, which backups go, and the cases of the record and of the plans
+// that the transcripts in tests/script/backup have no command for.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/backup/backups.hpp"
-
 #include <catch2/catch.hpp>
 
 #include "core/planner/volumes/leases.hpp"
+#include "core/requests/image_requests.hpp"
+#include "core/requests/volume_requests.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/status/status.hpp"
+#include "core/store/volume_records.hpp"
+#include "features/backup/rules/restore_plan.hpp"
+#include "features/backup/rules/retention.hpp"
+#include "features/backup/rules/state.hpp"
 #include "tests/unit/planner/world.hpp"
 
 namespace skep::test {
@@ -20,14 +25,22 @@ struct BackupWorld : World {
   }
 
   const model::Backups& state() const { return store().cluster()->backups; }
-  Status keep(const model::Backups& next) { return ask(backup::replace, next); }
+  Status keep(const model::Backups& next) {
+    return ask(model::apply_feature_request, backup::request_for(next), ids(), now());
+  }
+  std::vector<backup::Step> steps() const {
+    std::vector<backup::Step> all;
+    for (const backup::Moment& one : backup::plan_backup(store()).moments)
+      all.insert(all.end(), one.steps.begin(), one.steps.end());
+    return all;
+  }
   model::Backups seen_by(size_t index) const {
     return backup::advance(store(), {node(index), node(0), now(), &model::only_utc});
   }
   std::string problems() const {
     std::string text;
     for (const status::Problem& one : status::assess(store(), {now(), node(0)}).problems) {
-      if (one.check == status::Check::backups) text += one.what + ";";
+      if (status::check_name(one.check) == "backups") text += one.what + ";";
     }
     return text;
   }
@@ -76,11 +89,11 @@ TEST_CASE_METHOD(BackupWorld, "a label covers an existing volume, also while it 
   CHECK_FALSE(update(id, database("yes")));
   REQUIRE(update(id, database("exec:sync")));
   CHECK(problems().empty());
-  CHECK(backup::targets(store()).at(0).commands.at(tasks(id).at(0)->id) == "sync");
+  CHECK(steps().at(0).commands == std::vector<backup::Command>{{tasks(id).at(0)->id, "sync"}});
   REQUIRE(scale(id, 0));
   settle();
-  CHECK(backup::targets(store()).at(0).method == "live");
-  CHECK(backup::targets(store()).at(0).commands.empty());
+  CHECK(steps().at(0).item.method == backup::Method::live);
+  CHECK(steps().at(0).commands.empty());
   REQUIRE(keep({.revision = state().revision}));
   CHECK(problems() == "no backup covers data;");
 }
@@ -89,51 +102,16 @@ TEST_CASE_METHOD(BackupWorld, "a mount's backup label beats the service's, on ea
   model::ServiceSpec wanted = database("stop", 2);
   wanted.task.container.mounts[0].volume.emplace().labels["skep.backup"] = "off";
   start(wanted);
-  const std::vector<backup::Target> found = backup::targets(store());
-  REQUIRE(found.size() == 2);
-  CHECK(found[1].method == "off");
+  CHECK(backup::holdings(store()).size() == 2);
+  CHECK(steps().empty());
   CHECK(problems().empty());
 }
 
 TEST_CASE_METHOD(BackupWorld, "a backup label that saves nothing is a problem") {
   model::ServiceSpec wanted = database("pause");
-  SECTION("a bind mount") {
-    wanted.task.container.mounts = {{model::MountType::bind, "/srv/db", "/data"},
-                                    {model::MountType::bind, "/run/db.sock", "/db.sock"}};
-    start(wanted);
-    CHECK(problems() == "no backup covers /srv/db;");
-  }
-  SECTION("only the image's volume") {
-    wanted.task.container.mounts.clear();
-    start(wanted);
-    CHECK(problems() == "no backup covers service db (it has no named volume);");
-  }
-}
-
-TEST_CASE_METHOD(BackupWorld, "a backup covers a global service's volume on a drained node") {
-  model::ServiceSpec wanted = database("pause");
-  wanted.mode = model::Global();
+  wanted.task.container.mounts = {{model::MountType::bind, "/run/db.sock", "/db.sock"}};
   start(wanted);
-  REQUIRE(set_availability(1, model::NodeAvailability::drain));
-  settle();
-  CHECK(backup::targets(store()).at(1).node == node(1));
-  CHECK(backup::targets(store()).at(1).replicas.empty());
-}
-
-TEST_CASE_METHOD(BackupWorld, "a backup pauses an older task in which its command may not run") {
-  model::ServiceSpec wanted = database("exec:sync", 2);
-  wanted.task.container.capability_add = {"CAP_SYS_ADMIN"};
-  REQUIRE(update(start(wanted), database("exec:sync", 2)));
-  const std::vector<backup::Target> found = backup::targets(store());
-  const auto paused = std::ranges::find(found, "pause", &backup::Target::method);
-  REQUIRE(paused != found.end());
-  for (const auto& [task, command] : paused->commands)
-    CHECK(store().spec_of(*store().task(task))->task.container.capability_add.empty());
-}
-
-TEST_CASE_METHOD(BackupWorld, "a volume with neither a task nor a claim may be a share to save") {
-  start(database("pause", 0));
-  CHECK_FALSE(backup::targets(store()).at(0).is_local);
+  CHECK(problems() == "no backup covers service db (it has no named volume);");
 }
 
 TEST_CASE_METHOD(BackupWorld, "a task waits for a lease on the volume that its image declares") {
@@ -184,10 +162,9 @@ TEST_CASE_METHOD(BackupWorld, "a backup covers a volume on a node that its servi
   }
   REQUIRE(update(id, wanted));
   settle();
-  const std::vector<backup::Target> found = backup::targets(store());
+  const std::vector<backup::Moment> found = backup::plan_backup(store()).moments;
   REQUIRE(found.size() == 2);
-  CHECK(found[0].replicas.size() + found[1].replicas.size() == 1);
-  CHECK(found[0].method + found[1].method == "pausepause");
+  CHECK(found[0].services.size() + found[1].services.size() == 1);
 }
 
 TEST_CASE_METHOD(BackupWorld, "a global service's label spares another's volume of the same name") {
@@ -198,13 +175,147 @@ TEST_CASE_METHOD(BackupWorld, "a global service's label spares another's volume 
   other.task.placement.emplace().constraints = {"node.hostname==node2"};
   start(each);
   start(other);
-  CHECK(backup::targets(store()).at(1).method == "live");
+  CHECK(steps().at(1).item.method == backup::Method::live);
 }
 
 TEST_CASE("a retention that could keep no backup is refused") {
   for (const char* keep : {"", "daily", "daily=0", "daily=-1", "tag=1", "last=1,", "=1"})
     CHECK_FALSE(backup::validate({.location = "/backups", .keep = keep}));
   CHECK(backup::validate({.location = "/backups", .keep = "last=1,yearly=10"}));
+}
+
+TEST_CASE_METHOD(BackupWorld, "a backup's command doesn't run in an older task with privileges") {
+  model::ServiceSpec wanted = database("exec:sync", 2);
+  wanted.task.container.capability_add = {"CAP_SYS_ADMIN"};
+  REQUIRE(update(start(wanted), database("exec:sync", 2)));
+  for (const backup::Step& step : steps()) {
+    CHECK(step.commands.empty());
+    CHECK_FALSE(step.obstacle.empty());
+  }
+}
+
+TEST_CASE_METHOD(
+    BackupWorld,
+    "a volume's row is expected from its task's assignment, and goes if that is rejected") {
+  model::ServiceSpec wanted = database("pause");
+  wanted.task.restart.emplace().condition = model::RestartCondition::none;
+  const model::ServiceId id = create(wanted);
+  CHECK(steps().at(0).may_be_absent);
+  report(*tasks(id).at(0), model::TaskState::rejected);
+  CHECK(steps().empty());
+}
+
+TEST_CASE_METHOD(
+    BackupWorld,
+    "a node that calls its volume shared frees its replica, and is still saved by itself") {
+  const model::ServiceId id = create(database("pause", 2));
+  for (const auto& task : tasks(id))
+    report_status(*task, {.state = model::TaskState::running, .nonlocal_volumes = {"data"}});
+  REQUIRE(steps().size() == 2);
+  CHECK(steps()[0].item.kind == backup::Item::Kind::local);
+  CHECK(steps()[0].item.holders.empty());
+}
+
+TEST_CASE_METHOD(BackupWorld, "only a manager's word makes a driver's volumes shared") {
+  const auto storage = [&] { return store::storage_of(store(), {"mine"}, {}); };
+  const auto say_shared = [](model::Node& one) { one.description.shared_drivers = {"mine"}; };
+  edit(node(1), say_shared);
+  CHECK(storage() == model::Storage::local);
+  edit(node(1), [](model::Node& one) { one.manager.emplace(); });
+  CHECK(storage() == model::Storage::shared);
+  CHECK(store::storage_of(store(), {"mine"}, {{"skep.shared", "false"}}) == model::Storage::local);
+}
+
+TEST_CASE_METHOD(BackupWorld, "an ended task's history doesn't bring a removed volume back") {
+  const model::ServiceId id = start(database("pause"));
+  const model::VolumeNews removed{model::VolumeNews::Kind::removed,
+                                  {.name = "data", .node = tasks(id).at(0)->node}};
+  CHECK_FALSE(ask(requests::note_volume, removed));
+  REQUIRE(scale(id, 0));
+  agents_obey();
+  REQUIRE(ask(requests::note_volume, removed));
+  forget_and_replan();
+  REQUIRE(remove(id));
+  settle();
+  CHECK(steps().empty());
+}
+
+TEST_CASE("the retention keeps the newest backup of each period, and all that are pinned") {
+  const model::WallTime now = model::WallTime() + std::chrono::days(1000);
+  std::vector<backup::Listed> all;
+  const auto add = [&](const char* id, int hours_ago) -> backup::Listed& {
+    return all.emplace_back(
+        backup::Listed{id, id, "ours", now + std::chrono::hours(-hours_ago), /*complete=*/true});
+  };
+  add("future", -500);
+  add("partial-new", 1).complete = false;
+  add("partial-next", 2).complete = false;
+  add("today", 3);
+  add("today-early", 20);
+  add("yesterday", 30);
+  add("older", 60);
+  add("partial-old", 70).complete = false;
+  add("pinned", 900).pinned = true;
+  add("theirs", 900).cluster = "theirs";
+  std::string going;
+  for (const backup::Listed& one : backup::expired(all, "ours", "last=1,daily=2", now))
+    going += one.id + " ";
+  CHECK(going == "partial-next today-early older partial-old ");
+  backup::sort_backups(all, now);
+  CHECK(all.back().id == "partial-new");
+}
+
+TEST_CASE("a manifest of a newer skep, or with a damaged entry, is refused") {
+  backup::Manifest manifest{
+      .version = backup::kManifestVersion,
+      .entries = {{{.name = "data", .node = {{1, 1}}}, {"1a2b", "/data.tar"}}}};
+  CHECK(backup::validate(manifest));
+  manifest.entries[0].item.name = "/srv/../etc";
+  CHECK(backup::validate(manifest).error().kind == ErrorKind::invalid);
+  ++manifest.version;
+  CHECK(backup::validate(manifest).error().kind == ErrorKind::precondition);
+}
+
+// A cluster, and a new one into which its state is restored.
+struct TwoClusters {
+  World old{2}, fresh{2, std::nullopt, 1};
+
+  backup::RestorePlan plan(const store::View& into) {
+    return backup::plan_restore({old.store(), {}, into, {}, old.now()}, fresh.ids()).value();
+  }
+};
+
+TEST_CASE_METHOD(TwoClusters,
+                 "users come back in a new cluster, but not in the one that removed them") {
+  REQUIRE(old.ask(requests::add_user, requests::NewUser{{"ann"}, "root", "key"}));
+  CHECK(plan(fresh.store()).users.size() == 1);
+  store::Draft later(old.store());
+  REQUIRE(requests::remove_user(later, "ann"));
+  CHECK(plan(later).users.empty());
+}
+
+TEST_CASE_METHOD(TwoClusters, "a restored image leaves its name to a newer build") {
+  const std::string name = "docker.io/library/httpd:2.4.34";
+  old.start("web", 1);
+  REQUIRE(old.ask(requests::add_stored_image, model::StoredImage{name, "sha256:old"}));
+  store::Draft draft(fresh.store());
+  REQUIRE(requests::add_stored_image(draft, {name, "sha256:new"}));
+  REQUIRE(requests::add_stored_image(draft, plan(draft).images.at(0)));
+  CHECK(draft.cluster()->images.size() == 2);
+  CHECK_FALSE(draft.cluster()->images.at(0).replaced);
+}
+
+TEST_CASE_METHOD(TwoClusters,
+                 "a service whose port is taken is left out, and the others are restored") {
+  model::ServiceSpec web = World::spec("web", 1);
+  web.endpoint.emplace().ports = {{.target = 80, .published = 8080}};
+  old.start(web);
+  old.start("other", 1);
+  web.name = "rival";
+  fresh.start(web);
+  const backup::RestorePlan made = plan(fresh.store());
+  CHECK(made.stacks.size() == 1);
+  CHECK_THAT(made.left_out.at(0), Catch::StartsWith("service web: "));
 }
 
 }  // namespace

@@ -49,6 +49,18 @@ struct ImageDraft {
     draft.put(task);
   }
 
+  // Adds or changes the row of a member of the raft group.
+  model::NodeId put_manager(uint64_t number, model::NodeRole wanted = model::NodeRole::manager,
+                            model::Reachability seen = model::Reachability::reachable) {
+    model::Node node;
+    node.id = model::NodeId{{7, number}};
+    node.role = model::NodeRole::manager;
+    node.spec.role = wanted;
+    node.manager = model::ManagerStatus{number, "somewhere", seen};
+    draft.put(node);
+    return node.id;
+  }
+
   // One letter for each listed build.
   std::string builds() const {
     std::string letters;
@@ -160,4 +172,41 @@ TEST_CASE("a stored image has one manifest for each of a few architectures") {
   while (all.size() <= requests::kImagePlatformsMax)
     all.push_back({std::to_string(all.size()), "m"});
   CHECK_FALSE(plan(all));
+}
+
+// Regression: a demotion right after a promotion took the only copy with it.
+TEST_CASE_METHOD(ImageDraft, "a manager may not leave with the last copy of a stored image") {
+  REQUIRE(push("app:1", 'a') == "");
+  REQUIRE(push("lost:1", 'b') == "");
+  const model::NodeId old = put_manager(1);
+  requests::HeldImages held;
+  held[old].insert(digest_of_build('a'));
+  const auto refusal = [&] {
+    return test::message_of(requests::check_other_copies(draft, old, held));
+  };
+  CHECK(refusal() == "");  // the last manager
+
+  const model::NodeId other = put_manager(2);
+  CHECK_THAT(refusal(), Catch::Contains("no other manager has the stored image app:1"));
+  held[other].insert(digest_of_build('a'));
+  CHECK(refusal() == "");
+
+  put_manager(2, model::NodeRole::worker);  // it is leaving too
+  put_manager(3);
+  CHECK_THAT(refusal(), Catch::Contains("app:1"));
+  held.erase(old);  // no answer
+  CHECK_THAT(refusal(), Catch::Contains("app:1"));
+  put_manager(1, model::NodeRole::manager, model::Reachability::unreachable);
+  CHECK(refusal() == "");
+}
+
+TEST_CASE_METHOD(ImageDraft, "a stored image without a copy is lost, unless it is obsolete") {
+  REQUIRE(push("app:1", 'a') == "");
+  requests::HeldImages held;
+  CHECK(requests::lost_images(draft, held).contains("app:1"));
+  REQUIRE(push("app:1", 'b') == "");
+  held[put_manager(1)].insert(digest_of_build('b'));
+  CHECK(requests::lost_images(draft, held).empty());
+  deploy("app:1@" + digest_of_build('a'));
+  CHECK(requests::lost_images(draft, held).contains("app:1"));
 }

@@ -8,8 +8,10 @@ namespace skep::test {
 
 using model::TaskState;
 
-World::World(size_t nodes, std::optional<size_t> batch_reads)
-    : planner_(ids_, batch_reads.value_or(planner::kBatchReads)), stepwise_(batch_reads) {
+World::World(size_t nodes, std::optional<size_t> batch_reads, uint64_t number)
+    : ids_(number),
+      planner_(ids_, batch_reads.value_or(planner::kBatchReads)),
+      stepwise_(batch_reads) {
   planner_.reset(store_);
   ask([&](store::Draft& draft) {
     model::Cluster cluster;

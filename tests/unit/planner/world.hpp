@@ -34,16 +34,20 @@ std::string message_of(const Result<T>& result) {
 
 class CountingIds final : public model::IdSource {
  public:
-  model::IdBits next() override { return {7, ++last_}; }
+  explicit CountingIds(uint64_t series = 0) : high_(7 + (series << 32)) {}
+  model::IdBits next() override { return {high_, ++last_}; }
 
  private:
+  uint64_t high_;
   uint64_t last_ = 0;
 };
 
 class World {
  public:
   // With a `batch_reads` of its own, each call runs a single batch and may leave work for the next.
-  explicit World(size_t nodes, std::optional<size_t> batch_reads = std::nullopt);
+  // Worlds with different `number`s have no id in common.
+  explicit World(size_t nodes, std::optional<size_t> batch_reads = std::nullopt,
+                 uint64_t number = 0);
 
   // Calls `request(draft, arguments...)`, plans and applies. Returns what the request returned.
   template <class Request, class... Arguments>

@@ -1,1 +1,0 @@
-skep_library(skep_backup SOURCES backups.cpp LINK skep_store skep_model)

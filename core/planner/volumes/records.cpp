@@ -1,0 +1,245 @@
+// The planner module that keeps the record of where data is (core/model/volume_record.hpp).
+//
+// A row is expected once a task is assigned, and confirmed when the task starts. It goes if the task
+// ends without a container, and with the task if it is named after that. A drain, a scale-down or a
+// removed service leaves the row. A task that has ended changes nothing later, so its history can't
+// bring back a row that the user has removed.
+//
+// The rules: docs/reference/semantics.md#the-record-of-volumes
+// SPDX-License-Identifier: Apache-2.0
+#include <algorithm>
+
+#include "core/planner/module.hpp"
+#include "core/rules/features.hpp"
+#include "core/store/volume_records.hpp"
+#include "core/store/volumes.hpp"
+
+namespace skep::planner {
+namespace {
+
+using model::ServiceMount;
+using model::Task;
+using model::VolumeRecord;
+using RecordState = VolumeRecord::State;
+
+// The rows of a task with more mounts than this may be put off to a later batch.
+constexpr size_t kUrgentMountsMax = 16;
+
+// Returns the stored row with what `assigned`, which is from store::volumes_of(), adds to it.
+VolumeRecord merged(const store::View& view, const VolumeRecord& stored,
+                    const VolumeRecord& assigned) {
+  VolumeRecord row = stored;
+  row.hostname = assigned.hostname;
+  // A node ignores the options for a volume that it has, so local data stays local.
+  const bool stays_local = !row.shared && row.state == RecordState::confirmed;
+  if (assigned.driver && !(stays_local && assigned.shared)) {
+    row.driver = assigned.driver;
+    row.shared = assigned.shared;
+  }
+  if (const auto label = assigned.labels.find(std::string(model::kSharedLabel));
+      label != assigned.labels.end()) {
+    row.labels[label->first] = label->second;
+    if (assigned.driver) row.driver = assigned.driver;
+  }
+  if (row.labels.contains(std::string(model::kSharedLabel)))
+    row.shared = model::storage_of({}, row.labels) == model::Storage::shared;
+  ServiceMount mount = assigned.mounts.front();
+  const auto own = std::ranges::find(row.mounts, mount.service, &ServiceMount::service);
+  if (own != row.mounts.end()) {
+    mount.slot = own->slot;
+    mount.used_at = own->used_at;
+    *own = std::move(mount);
+    return row;
+  }
+  std::erase_if(row.mounts,
+                [&](const ServiceMount& other) { return !view.service_by_name(other.service); });
+  row.mounts.push_back(std::move(mount));
+  return row;
+}
+
+// Whether the row is of a network file system, but its node has just mounted something local. Someone
+// has then removed the volume there. A node is believed when it says that data is its own.
+bool is_plain_by_now(const VolumeRecord& row) {
+  return row.shared && !row.reported_shared && row.driver &&
+         model::storage_of(*row.driver, {}) == model::Storage::shared &&
+         !row.labels.contains(std::string(model::kSharedLabel));
+}
+
+// A node names a task's anonymous volumes, and could name new ones for every task.
+bool has_too_many_anonymous(const store::View& view, const Task& task) {
+  const std::string tag = store::mounted_by_tag(task.service_name, task.slot.number, task.node);
+  return view.tagged_ids(store::Kind::volume_record, tag).size() >=
+         view.spec_of(task)->task.container.mounts.size() + 2 * model::kImageVolumesMax;
+}
+
+// A task starts on a machine that has joined again only if that still has the slot's volumes
+// (Task::awaits_expected_volumes). So the row under the machine's former id is settled.
+void drop_former_row(store::Draft& draft, const Task& task, const VolumeRecord& row) {
+  if (!task.awaits_expected_volumes || std::ranges::count(task.expected_volumes, row.name) == 0)
+    return;
+  for (const store::Row<VolumeRecord>& other : store::records_named(draft, row.name)) {
+    if (other->node != row.node && other->hostname == row.hostname && store::is_lost(draft, *other))
+      draft.erase(other->id);
+  }
+}
+
+bool has_used_volumes(const Task& task) {
+  const model::TaskState state = task.status.state;
+  return state >= model::TaskState::starting && state <= model::TaskState::failed &&
+         (state != model::TaskState::shutdown || task.status.container);
+}
+
+// A task's change. A node that is renamed gives new names to the volumes of its next tasks only.
+struct Seen {
+  store::Row<Task> task;
+  bool had_started = false;
+};
+
+// Notes in `row` that the task has started with it.
+void confirm(store::Draft& draft, const Seen& seen, const VolumeRecord& assigned,
+             VolumeRecord& row) {
+  const Task& task = *seen.task;
+  const std::string& source = assigned.mounts.front().source;
+  const bool is_named_by_node =
+      !source.empty() && model::mount_text(source, task, *draft.spec_of(task), nullptr).empty();
+  if (is_named_by_node && seen.had_started) return;
+  row.state = RecordState::confirmed;
+  row.reported_shared = std::ranges::any_of(task.status.nonlocal_volumes, [&](const auto& name) {
+    return name == row.name || name == source;
+  });
+  if (!assigned.driver && is_plain_by_now(row)) {
+    row.shared = false;
+    row.driver.reset();
+  }
+  const auto own = std::ranges::find(row.mounts, task.service_name, &ServiceMount::service);
+  if (own != row.mounts.end() && !seen.had_started) {
+    own->slot = task.slot.number;
+    if (is_named_by_node) own->used_at = task.status.applied_at;
+  }
+  drop_former_row(draft, task, row);
+}
+
+void record_volumes(store::Draft& draft, const Seen& seen) {
+  const Task& task = *seen.task;
+  const store::Row<model::ServiceSpec> spec = draft.spec_of(task);
+  if (!spec || !draft.node(task.node)) return;
+  for (const VolumeRecord& assigned : store::volumes_of(draft, task, *spec)) {
+    const std::string& source = assigned.mounts.front().source;
+    const model::VolumeRecordId id = model::record_id(task.node, assigned.name);
+    const store::Row<VolumeRecord> stored = draft.get(id);
+    if (task.ended() && model::is_named_by_task(source, task, *spec)) {
+      draft.erase(id);
+    } else if (task.ended() && !has_used_volumes(task)) {
+      // An orphaned task's node has never said how far it came.
+      if (stored && stored->state == RecordState::expected &&
+          task.status.state != model::TaskState::orphaned &&
+          store::tasks_using(draft, *stored).empty())
+        draft.erase(id);
+    } else if (stored || !source.empty() || !has_too_many_anonymous(draft, task)) {
+      // While a task is stopping, a user may forget its row, or a restore may settle it.
+      if (!stored && !task.wanted() && (seen.had_started || store::is_silent(draft, task.node)))
+        continue;
+      VolumeRecord row = stored ? *stored : assigned;
+      // The labels that a removed service had last are more recent than its tasks'.
+      if (stored && draft.service(task.service)) row = merged(draft, row, assigned);
+      row.id = id;
+      if (has_used_volumes(task)) confirm(draft, seen, assigned, row);
+      draft.put(std::move(row));
+    }
+  }
+}
+
+// Writes down the labels that a removed service had last.
+void keep_labels(store::Draft& draft, const model::ServiceSpec& spec) {
+  for (const auto& stored : draft.tagged<VolumeRecord>(store::mounted_by_tag(spec.name))) {
+    VolumeRecord row = *stored;
+    for (ServiceMount& mount : row.mounts) {
+      if (mount.service == spec.name) mount.labels = store::labels_of(spec, mount);
+    }
+    draft.put(std::move(row));
+  }
+}
+
+// Of a removed node's rows, only those stay about which a person must decide.
+void drop_unguarded(store::Draft& draft, model::NodeId node) {
+  const auto is_guarded = [&](const ServiceMount& mount) {
+    return model::guards_data(store::labels_of(draft, mount));
+  };
+  for (const store::Row<VolumeRecord>& row : store::records_on(draft, node)) {
+    if (!model::guards_data(row->labels) && std::ranges::none_of(row->mounts, is_guarded))
+      draft.erase(row->id);
+  }
+}
+
+class VolumeRecords final : public Module {
+ public:
+  std::string_view name() const override { return "volume records"; }
+
+  void start(const store::View&) override {}
+
+  void load_task(const store::View& view, const store::Row<Task>& task) override {
+    if (!task->ended() && mounts_of(view, *task) > 0) budgeted_.defer(task->id);
+  }
+
+  void on_task(const store::View& view, const Change<Task>& change) override {
+    if (!change.after || (change.before && change.before->ended())) return;
+    const size_t mounts = mounts_of(view, *change.after);
+    const model::TaskId id = change.after->id;
+    const bool had_started = change.before && has_used_volumes(*change.before);
+    if (mounts > kUrgentMountsMax) {
+      budgeted_.insert(id);
+      if (!had_started) starting_.insert(id);
+    } else if (mounts > 0) {
+      due_.try_emplace(id, Seen{nullptr, had_started}).first->second.task = change.after;
+    }
+  }
+
+  void on_service(const store::View& view, const Change<model::Service>& change) override {
+    if (!change.after) removed_services_.push_back(view.spec_of(*change.before));
+  }
+
+  void on_node(const store::View&, const Change<model::Node>& change) override {
+    if (!change.after) removed_nodes_.push_back(change.before->id);
+  }
+
+  void decide(store::Draft& draft, model::WallTime, Batch& batch) override {
+    for (const auto& spec : std::exchange(removed_services_, {})) {
+      if (spec) keep_labels(draft, *spec);
+    }
+    for (const auto& one : std::exchange(due_, {})) record_volumes(draft, one.second);
+    for (const model::NodeId node : std::exchange(removed_nodes_, {})) drop_unguarded(draft, node);
+    budgeted_.work_off(draft, batch, [&](model::TaskId id, store::Budget& budget) {
+      const bool had_started = starting_.erase(id) == 0;
+      if (const store::Row<Task> task = draft.task(id)) {
+        budget.charge(mounts_of(draft, *task));
+        record_volumes(draft, {task, had_started});
+      }
+      return true;
+    });
+  }
+
+ private:
+  // How many rows the task may have; 0 until it has a node.
+  static size_t mounts_of(const store::View& view, const Task& task) {
+    const store::Row<model::ServiceSpec> spec = task.node ? view.spec_of(task) : nullptr;
+    if (!spec) return 0;
+    return task.status.anonymous_volumes.size() +
+           std::ranges::count_if(spec->task.container.mounts, [](const model::Mount& mount) {
+             return mount.type == model::MountType::volume || model::is_data_bind(mount);
+           });
+  }
+
+  std::map<model::TaskId, Seen> due_;  // with the rows, because an ended task may be erased
+  DueSet<model::TaskId> budgeted_;
+  std::set<model::TaskId> starting_;  // those of `budgeted_` that hadn't started before
+  std::vector<store::Row<model::ServiceSpec>> removed_services_;
+  std::vector<model::NodeId> removed_nodes_;
+};
+
+}  // namespace
+
+std::unique_ptr<Module> make_volume_records() {
+  return std::make_unique<VolumeRecords>();
+}
+
+}  // namespace skep::planner

@@ -1,0 +1,201 @@
+// Implements VolumeCapture with one skep-archive process for each volume (lib/archive/spool.hpp).
+//
+// Each volume has a CopyRecord for as long as it is mounted, so a crash resumes its containers as
+// after any other copy. Once the staging copies are complete, the records go: the upload then keeps
+// no volume from being used, moved or removed.
+// SPDX-License-Identifier: Apache-2.0
+#include <algorithm>
+#include <list>
+
+#include "core/rules/local_volumes.hpp"
+#include "daemon/agent/copies/node_copies.hpp"
+#include "daemon/agent/errors.hpp"
+
+namespace skep::agent {
+namespace {
+
+// The volumes of replicas that share some of them may be more than one task has.
+constexpr size_t kCapturedVolumesMax = 512;
+// How long the client may take nothing. An upload over a slow link stalls for minutes at a time.
+constexpr std::chrono::minutes kStallWhilePaused{15};
+constexpr std::chrono::minutes kStallWhileRunning = std::chrono::hours(24);
+
+}  // namespace
+
+class NodeCopies::Capture final : public VolumeCapture {
+ public:
+  explicit Capture(NodeCopies& copies) : copies_(copies), node_(copies.node_) {}
+
+  asio::awaitable<Result<CapturedVolume>> add(VolumeCopy copy) override {
+    if (is_taken_) co_return fail(ErrorKind::invalid, "the capture is already taken");
+    SKEP_CO_TRY_ASSIGN(CopyRecord* const record,
+                       co_await copies_.begin_copy(copy, kCapturedVolumesMax));
+    Part& part = parts_.emplace_back(node_.loop, std::move(copy), record);
+    const Result<CapturedVolume> found = co_await prepare(part);
+    if (found && part.is_ready) co_return found;
+    co_await part.process.end();
+    warn_on_error(co_await copies_.end_copy(*record));
+    parts_.pop_back();
+    co_return found;
+  }
+
+  asio::awaitable<Result<bool>> take() override {
+    if (std::exchange(is_taken_, true))
+      co_return fail(ErrorKind::invalid, "the capture is already taken");
+    Status taken = co_await suspend();
+    if (taken) taken = co_await complete_copies();
+    if (!taken) {
+      co_await end();
+      co_return fail(taken.error());
+    }
+    SKEP_CO_TRY(co_await resume_if_done());
+    co_return !holds_containers_;
+  }
+
+  asio::awaitable<Status> send(std::string name) override {
+    const auto part =
+        std::ranges::find_if(parts_, [&](const Part& one) { return one.copy.volume.name == name; });
+    if (!is_taken_ || part == parts_.end() || (!part->is_staged && !part->record))
+      co_return fail(ErrorKind::invalid, "volume " + name + " can't be sent now");
+    const archiver::Head request{archiver::Kind::data};
+    const ArchiveProcess::Patience patience{
+        ArchiveProcess::kStepMax, holds_containers_ ? kStallWhilePaused : kStallWhileRunning};
+    Status sent = co_await part->process.send(request, "");
+    if (sent) sent = co_await part->process.send_to(part->copy, archiver::Kind::staged, patience);
+    part->is_read = true;
+    const Status resumed = co_await resume_if_done();
+    co_return sent ? resumed : sent;
+  }
+
+  bool holds_containers() const override { return holds_containers_; }
+
+  asio::awaitable<void> end() override {
+    warn_on_error(co_await resume());
+    for (Part& part : parts_) {
+      co_await part.process.end();
+      if (part.record) warn_on_error(co_await copies_.end_copy(*part.record));
+    }
+    parts_.clear();
+  }
+
+ private:
+  struct Part {
+    Part(const asio::any_io_executor& loop, VolumeCopy wish, CopyRecord* own)
+        : copy(std::move(wish)), record(own), process(loop) {}
+    bool is_live() const { return copy.users == VolumeUsers::ignore; }
+
+    VolumeCopy copy;
+    CopyRecord* record;  // null once the volume is unmounted
+    ArchiveProcess process;
+    bool is_ready = false;  // its first pass has ended
+    bool is_staged = false;
+    bool is_read = false;  // send() has been called
+  };
+
+  asio::awaitable<Result<CapturedVolume>> prepare(Part& part) {
+    using Type = CapturedVolume::Type;
+    CopyRecord& record = *part.record;
+    CapturedVolume found;
+    if (model::names_a_bind(record.volume)) {
+      SKEP_CO_TRY_ASSIGN(const archiver::PathType type,
+                         co_await copies_.locate(record, archiver::PathType::missing));
+      if (type == archiver::PathType::other) found.type = Type::special;
+      if (record.part.empty()) co_return found;
+    } else if (!record.of_cluster) {
+      const Result<Volume> volume = node_.volumes.find(record.volume);
+      if (!volume) co_return found;
+      found.settings = {volume->name, volume->driver, volume->options, volume->labels};
+    }
+    found.type = record.part.empty() || record.part == "." ? Type::folder : Type::file;
+    SKEP_CO_TRY_ASSIGN(const std::string path, co_await copies_.mount(record, Access::read));
+    const std::string spool = part.is_live() ? "" : node_.options.data_dir;
+    SKEP_CO_TRY(
+        part.process.start({node_.options.archive_program, "capture", path, spool, record.part}));
+    // The first pass begins by flushing the volume's disk.
+    const ArchiveProcess::Patience patience{ArchiveProcess::kFlushMax, ArchiveProcess::kStepMax};
+    SKEP_CO_TRY(co_await part.process.send_to(part.copy, archiver::Kind::room, patience));
+    found.bytes = part.process.head().bytes;
+    found.is_staged = part.process.head().has_data;
+    part.is_ready = true;
+    co_return found;
+  }
+
+  // A paused container can't stop cleanly, so those to stop come first.
+  asio::awaitable<Status> suspend() {
+    for (const VolumeUsers users : {VolumeUsers::stop, VolumeUsers::pause}) {
+      for (Part& part : parts_) {
+        if (part.copy.users != users) continue;
+        holds_containers_ = true;
+        node_.volumes.reserve(part.record->volume, part.record->holder);
+        SKEP_CO_TRY(co_await copies_.suspend_users(part.copy, *part.record));
+      }
+    }
+    suspended_at_ = node_.options.clock();
+    co_return Status();
+  }
+
+  asio::awaitable<Status> complete_copies() {
+    archiver::Head commit{archiver::Kind::commit};
+    std::string mapped;
+    if (holds_containers_) {
+      ArchiveProcess scan(node_.loop);
+      SKEP_CO_TRY(scan.start({node_.options.archive_program, "mapped", "", ""}));
+      const auto found = co_await scan.wait_for(archiver::Kind::room, ArchiveProcess::kStepMax);
+      co_await scan.end();
+      SKEP_CO_TRY(found);
+      commit.has_data = found->has_data;
+      mapped = scan.payload();
+    }
+    const ArchiveProcess::Patience patience{ArchiveProcess::kStepMax, ArchiveProcess::kStepMax};
+    for (Part& part : parts_) {
+      SKEP_CO_TRY(co_await part.process.send(commit, mapped));
+      SKEP_CO_TRY(co_await part.process.send_to(part.copy, archiver::Kind::room, patience));
+      part.is_staged = part.process.head().has_data;
+    }
+    co_return Status();
+  }
+
+  // Resumes the containers once nothing is left to read from the volumes themselves. Fails if one has
+  // run meanwhile, because the files are then not of one moment.
+  asio::awaitable<Status> resume_if_done() {
+    const auto is_done = [](const Part& one) {
+      return one.is_live() || one.is_staged || one.is_read;
+    };
+    if (!holds_containers_ || !std::ranges::all_of(parts_, is_done)) co_return Status();
+    Status all;
+    for (const Part& part : parts_) {
+      if (all && !part.is_live()) all = copies_.check_unused(part.record->volume, suspended_at_);
+    }
+    const Status resumed = co_await resume();
+    for (Part& part : parts_) {
+      if (part.is_live()) continue;
+      if (!part.is_staged) co_await part.process.end();
+      warn_on_error(co_await copies_.end_copy(*std::exchange(part.record, nullptr)));
+    }
+    co_return all ? resumed : all;
+  }
+
+  // Comes before the cleanup, which waits for drivers and for the disk.
+  asio::awaitable<Status> resume() {
+    Status all;
+    if (!std::exchange(holds_containers_, false)) co_return all;
+    for (const Part& part : parts_) node_.volumes.unreserve(part.record->volume);
+    for (Part& part : parts_) {
+      if (const Status one = co_await copies_.resume_users(*part.record); !one) all = one;
+    }
+    co_return all;
+  }
+
+  NodeCopies& copies_;
+  NodeContext& node_;
+  std::list<Part> parts_;
+  model::WallTime suspended_at_;
+  bool is_taken_ = false;
+  bool holds_containers_ = false;
+};
+
+std::unique_ptr<VolumeCapture> NodeCopies::capture() {
+  return std::make_unique<Capture>(*this);
+}
+
+}  // namespace skep::agent

@@ -1,0 +1,136 @@
+// Keeps the record of volumes in step with users' requests, and serves it under /skep/v1.
+//
+//   GET    /volume-records?name=&node=   [{"Name", "Node", "Hostname", "State", "Shared", "Services"}]
+//   DELETE /volume-records?name=&node=   forgets a row. The volume's files, if any, stay
+//
+// `node` is an id. "State" is expected, confirmed or lost. An administrator also gets "Driver" and
+// "DriverOpts", if the managers know them.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/api/skep/volume_records.hpp"
+
+#include <nlohmann/json.hpp>
+
+#include "core/rules/features.hpp"
+#include "core/rules/mounts.hpp"
+#include "core/store/volume_records.hpp"
+#include "daemon/api/docker_json/docker_json.hpp"
+#include "daemon/api/handler/json_text.hpp"
+#include "daemon/base/log.hpp"
+#include "sdk/os/json.hpp"
+
+namespace skep::api {
+namespace {
+
+using NewsKind = model::VolumeNews::Kind;
+
+// A node's own volumes can be managed without a leader. A row that is missing then comes with the
+// next task, and one that is stale is found by the next backup. But nothing else brings a label.
+asio::awaitable<Status> tell_leader(Context& context, model::VolumeNews news) {
+  const model::Labels& labels = news.record.labels;
+  Result<std::string> written = fail(ErrorKind::unavailable, "the cluster has no leader");
+  if (context.control.leader()) written = co_await context.control.write(news);
+  if (written) co_return Status();
+  const Error error =
+      written.error().within("the managers can't record volume " + news.record.name);
+  if (!model::data_labels_in(labels).empty() || labels.contains(std::string(model::kSharedLabel)))
+    co_return fail(error.kind, error.message + "; repeat the command");
+  base::log_warning("api", error.message);
+  co_return Status();
+}
+
+model::VolumeNews news_of(NewsKind kind, const docker_json::VolumeCreate& asked,
+                          model::NodeId node) {
+  model::VolumeNews news{kind, {.name = asked.name, .node = node, .labels = asked.labels}};
+  if (!asked.driver.empty() || !asked.options.empty())
+    news.record.driver = {asked.driver, asked.options};
+  return news;
+}
+
+asio::awaitable<Status> record_removal(Context& context, std::string name, model::NodeId node) {
+  const store::View* store = context.control.store();
+  if (!store || !store->get(model::record_id(node, name))) co_return Status();
+  const model::VolumeNews news{NewsKind::removed, {.name = name, .node = node}};
+  co_return co_await tell_leader(context, news);
+}
+
+Result<List> select_records(const store::View& store, const Request& request) {
+  const std::string_view name = request.query_value("name"), node = request.query_value("node");
+  std::vector<store::Row<model::VolumeRecord>> rows;
+  store.each<model::VolumeRecord>([&](const store::Row<model::VolumeRecord>& row) {
+    if ((name.empty() || name == row->name) && (node.empty() || node == row->node.str()))
+      rows.push_back(row);
+  });
+  return list_of(std::move(rows), [&](const store::Row<model::VolumeRecord>& row) {
+    const bool is_expected = row->state == model::VolumeRecord::State::expected;
+    const char* state = store::is_lost(store, *row) ? "lost"
+                        : is_expected               ? "expected"
+                                                    : "confirmed";
+    const store::Row<model::Node> own = store.node(row->node);
+    nlohmann::json json = {{"Name", row->name},
+                           {"Node", row->node.str()},
+                           {"Hostname", own ? own->description.hostname : row->hostname},
+                           {"State", state},
+                           {"Shared", row->shared},
+                           {"Services", nlohmann::json::array()}};
+    for (const model::ServiceMount& mount : row->mounts) json["Services"].push_back(mount.service);
+    if (row->driver && request.principal.role == Role::admin) {
+      json["Driver"] = model::volume_driver_name(row->driver->name);
+      json["DriverOpts"] = row->driver->options;
+    }
+    return json_text(json);
+  });
+}
+
+Answer forget_record(Context& context, const Request& request, Exchange&) {
+  SKEP_CO_TRY(need_store(context));
+  model::VolumeNews news{NewsKind::removed, {.name = std::string(request.query_value("name"))}};
+  news.record.node = model::NodeId::parse(request.query_value("node")).value_or(model::NodeId());
+  if (!news.record.node) co_return fail(ErrorKind::invalid, "query node: not the id of a node");
+  SKEP_CO_TRY(co_await context.control.write(news));
+  co_return Response::empty(204).about("volume", news.record.name);
+}
+
+}  // namespace
+
+asio::awaitable<Status> record_made_volume(Context& context, const Request& request,
+                                           model::NodeId node, const Response&) {
+  const auto asked = docker_json::parse_volume_create(request.body);
+  if (request.principal.role != Role::admin || !asked || asked->name.empty() || asked->cluster)
+    co_return Status();
+  co_return co_await tell_leader(context, news_of(NewsKind::made, *asked, node));
+}
+
+asio::awaitable<Status> record_filled_volume(Context& context, const Request& request,
+                                             model::NodeId node, const Response&) {
+  // The copy of a move counts only once its lease has ended, which moves the row.
+  if (!request.query_value("move").empty() || !request.query_value("lease").empty())
+    co_return Status();
+  docker_json::VolumeCreate like = docker_json::parse_volume_create(request.query_value("like"))
+                                       .value_or(docker_json::VolumeCreate());
+  like.name = request.parameter("name");
+  co_return co_await tell_leader(context, news_of(NewsKind::filled, like, node));
+}
+
+asio::awaitable<Status> record_removed_volume(Context& context, const Request& request,
+                                              model::NodeId node, const Response&) {
+  if (model::names_a_bind(request.parameter("name"))) co_return Status();
+  co_return co_await record_removal(context, request.parameter("name"), node);
+}
+
+asio::awaitable<Status> record_pruned_volumes(Context& context, const Request&, model::NodeId node,
+                                              const Response& response) {
+  const nlohmann::json answer = parse_json(response.body);
+  if (!answer.is_object()) co_return Status();
+  const nlohmann::json names = answer.value("VolumesDeleted", nlohmann::json());
+  for (const nlohmann::json& name : names) {
+    if (name.is_string()) SKEP_CO_TRY(co_await record_removal(context, name, node));
+  }
+  co_return Status();
+}
+
+const Routes kVolumeRecordRoutes = {
+    {"GET", "/skep/v1/volume-records", &list_route<select_records>, Role::read, Fresh::preferred},
+    {"DELETE", "/skep/v1/volume-records", &forget_record, Role::admin, Fresh::required},
+};
+
+}  // namespace skep::api

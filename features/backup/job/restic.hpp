@@ -1,0 +1,58 @@
+// Runs restic on one repository, for a backup job (job.hpp).
+//
+// Credentials reach restic through its environment and through files in memory, never through its
+// arguments. restic is interrupted when the thread that started it ends, and then removes its lock.
+// All calls block. An error is one sentence with restic's reason, and is `exhausted` if the
+// repository is full.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <chrono>
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "cli/json.hpp"
+#include "features/backup/messages.hpp"
+
+namespace skep::backup {
+
+class Restic {
+ public:
+  using Words = std::vector<std::string>;
+  using Write = std::function<Status(std::string_view)>;
+
+  // `folder` is private, and gets the keys. run() and save() wait up to `lock_wait` for another
+  // process's lock, and then fail with `busy`. Doesn't contact the repository.
+  static Result<Restic> open(const Repository& repository, const std::string& folder,
+                             std::chrono::minutes lock_wait);
+
+  // Checks within a minute that the repository answers and that the password opens it. Changes
+  // nothing. Errors: denied for a wrong password; not_found; deadline; unavailable.
+  Status reach() const;
+  // Runs `restic WORDS`, and returns its standard output.
+  Result<std::string> run(const Words& words) const;
+  // Runs `restic WORDS`, and gives `consume` a pipe with its standard output. The pipe also ends if
+  // restic fails, so the data is complete only if this call succeeds.
+  Status read(const Words& words, const std::function<Status(int pipe)>& consume) const;
+  struct Saved {
+    std::string snapshot;  // its id
+    uint64_t bytes = 0;
+    uint64_t new_bytes = 0;  // that the repository didn't have
+  };
+  // Runs `restic backup WORDS`. `produce`, if given, writes restic's standard input; if it fails,
+  // restic is interrupted before it sees the end. It may be called twice.
+  Result<Saved> save(Words words, const std::function<Status(const Write&)>& produce = {}) const;
+
+ private:
+  struct Process;
+  Result<Process> start(const Words& words, int input, int output) const;
+  Result<std::string> attempt(const Words& words,
+                              const std::function<Status(const Write&)>& produce) const;
+
+  Words options_;
+  Words environment_;
+  std::chrono::minutes lock_wait_{0};
+};
+
+}  // namespace skep::backup

@@ -1,0 +1,402 @@
+// Carries out a RestorePlan: checks each target, fills them, and only then has skepd create the
+// services. A target that fails costs its own services, and the others go on.
+//
+// A node swaps a volume's files in only when they are complete, so an interrupted restore leaves no
+// half-filled volume. Several volumes can't be swapped at once. So the job first marks the restore as
+// unfinished, which keeps their tasks from starting even if the job dies. restic takes no lock here,
+// so that a drill never holds up the backups of the live cluster.
+// SPDX-License-Identifier: Apache-2.0
+#include <fmt/core.h>
+#include <sys/socket.h>
+
+#include <future>
+#include <set>
+
+#include "cli/client/volume_data.hpp"
+#include "cli/values.hpp"
+#include "core/base/printable.hpp"
+#include "core/base/text.hpp"
+#include "core/rules/image_reference.hpp"
+#include "core/rules/local_volumes.hpp"
+#include "features/backup/job/repository.hpp"
+#include "features/backup/json.hpp"
+#include "sdk/os/files.hpp"
+#include "sdk/os/sockets.hpp"
+
+namespace skep::backup {
+namespace {
+
+// Set by skep: Marks a volume that `skep backup restore` has filled. The value is the id of restic's
+// snapshot, by which a repeated restore sees that the volume is done.
+constexpr const char* kRestoredLabel = "skep.restored";
+
+constexpr std::chrono::minutes kLinkStallMax{15};  // as long as a node waits with `slow=1`
+
+const std::string kMarksPath = kBackupsPath + "/restores";
+
+// The backups that the user may mean, the newest first.
+Result<std::vector<Listed>> candidates(const Job& job, const Catalog& catalog) {
+  const JobRequest& request = job.request;
+  if (!request.backups.empty())
+    return catalog.find(request.backups[0]).map([](const Listed& one) { return std::vector{one}; });
+  std::map<std::string, std::vector<Listed>> by_cluster;
+  for (const Listed& one : catalog.backups) {
+    if (request.at && one.time > request.at) continue;
+    by_cluster[one.cluster].insert(by_cluster[one.cluster].begin(), one);
+  }
+  if (by_cluster.size() == 1) return by_cluster.begin()->second;
+  // A new cluster's first backups are empty, and must not hide those of the lost one.
+  if (by_cluster.contains(job.cluster) && !request.wish.is_whole()) return by_cluster[job.cluster];
+  if (by_cluster.empty()) {
+    return fail(ErrorKind::not_found,
+                "the repository has no backup" +
+                    (request.at ? " from before " + second_text(request.at) : "") +
+                    "; see `skep backup ls`");
+  }
+  return fail(ErrorKind::conflict,
+              "the repository has backups of several clusters; choose one from `skep backup ls` "
+              "with --backup");
+}
+
+// Posts one file of a snapshot to `path`, and shows the progress after `label`.
+Status upload_from_backup(const Restic& restic, const Copy& copy, const cli::Daemon& daemon,
+                          const std::string& path, const std::string& label) {
+  return restic.read({"dump", "--no-lock", copy.snapshot, copy.file}, [&](int pipe) -> Status {
+    constexpr size_t kChunkBytes = 1 << 20;
+    // If restic fails at once, no volume is created for nothing.
+    SKEP_TRY_ASSIGN(std::string chunk, os::read_up_to(pipe, kChunkBytes, "restic's output"));
+    if (chunk.empty()) return fail(ErrorKind::invalid, "its copy in the repository is empty");
+    SKEP_TRY_ASSIGN(os::SocketPair ends, os::socket_pair(SOCK_STREAM));
+    std::future<Result<Json>> upload = std::async(std::launch::async, [&] {
+      const Descriptor reader = std::move(ends.ours);
+      return daemon.exchange(cli::Method::post, path, {},
+                             {.headers = {{"Content-Type", "application/octet-stream"}},
+                              .timeout = {},
+                              .body_file = reader.get(),
+                              .body_silence = kLinkStallMax});
+    });
+    uint64_t sent = 0;
+    for (cli::Connection writer(std::move(ends.theirs)); !chunk.empty();) {
+      if (!writer.send(chunk)) break;  // the upload has the reason
+      tell_progress(label + ": " + share_text(sent += chunk.size(), copy.bytes));
+      SKEP_TRY_ASSIGN(chunk, os::read_up_to(pipe, kChunkBytes, "restic's output"));
+    }
+    SKEP_TRY(upload.get());
+    return {};
+  });
+}
+
+// A target that will be filled.
+struct Refill {
+  Target target;
+  cli::VolumeSite site;
+  std::string query = "users=stop&plain=1&slow=1";
+};
+
+class RestoreRun {
+ public:
+  explicit RestoreRun(const Work& work) : work_(work), request_(work.job.request) {}
+
+  Result<JobReport> make() {
+    SKEP_TRY(choose_backup());
+    tell("Using backup " + backup_.id + " of " + second_text(merge_.manifest.time) + ".");
+    tell_of_old_copies();
+    for (const std::string& note : plan_.notes) tell("Note: " + note + ".");
+    for (const Target& target : plan_.targets) SKEP_TRY(check(target));
+    SKEP_TRY_ASSIGN(const Settings settings,
+                    work_.daemon.get(kBackupsPath).and_then(&decode<Settings>));
+    const std::string verb = request_.dry_run ? "Would restore " : "Restored ";
+    if (request_.dry_run) {
+      for (const Refill& one : refills_) tell(verb + one.target.title() + ".");
+      SKEP_TRY_ASSIGN(plan_, merge());
+    } else {
+      SKEP_TRY(carry_out());
+    }
+    for (const RestoredImage& one : plan_.images) tell(verb + "image " + one.name + ".");
+    for (const std::string& name : plan_.services) tell(verb + "service " + name + ".");
+    if (!request_.dry_run && !settings.is_on)
+      tell("The backup settings aren't restored. Unless this is a drill, run `skep backup init`.");
+    std::ranges::copy(plan_.left_out, std::back_inserter(report_.left_out));
+    return report_;
+  }
+
+ private:
+  const Copy& copy_of(const Target& target) const {
+    return merge_.manifest.entries.at(target.entry).copy;
+  }
+
+  // Asks skepd for the plan. If `merge_` has the filled targets, has skepd make its writes.
+  Result<MergeAnswer> merge() const {
+    SKEP_TRY_ASSIGN(const cli::Response answer,
+                    work_.daemon.call(cli::Method::post, kBackupsPath + "/merge",
+                                      encode_text(merge_) + "\n" + state_, {.timeout = {}}));
+    return decode_text<MergeAnswer>(answer.body);
+  }
+
+  // Finds the newest backup that has what the user asks for. A stack may have been removed days ago.
+  Status choose_backup() {
+    SKEP_TRY_ASSIGN(const Catalog catalog, read_catalog(work_.restic));
+    SKEP_TRY_ASSIGN(const std::vector<Listed> backups, candidates(work_.job, catalog));
+    Result<MergeAnswer> plan;
+    for (const Listed& backup : backups) {
+      tell_progress("Reading backup " + backup.id);
+      // Older data in place of a damaged backup is for the user to choose.
+      const Result<Manifest> manifest = read_manifest(work_.restic, backup);
+      if (!manifest)
+        return fail(
+            manifest.error().kind,
+            manifest.error().message + "; choose another from `skep backup ls` with --backup");
+      merge_ = {request_.wish, *manifest};
+      SKEP_TRY_ASSIGN(
+          state_, work_.restic.run({"dump", "--no-lock", backup.snapshot, "/cluster.snapshot"}));
+      plan = merge();
+      if (!plan && plan.error().kind == ErrorKind::not_found) continue;
+      SKEP_TRY_ASSIGN(plan_, plan);
+      backup_ = backup;
+      return {};
+    }
+    if (catalog.backups.size() > backups.size())
+      plan.error().message +=
+          fmt::format(" among the {} searched; choose another from `skep backup ls` with --backup",
+                      backups.size());
+    return fail(plan.error());
+  }
+
+  void tell_of_old_copies() const {
+    for (const Target& target : plan_.targets) {
+      const Copy& copy = copy_of(target);
+      if (copy.run != backup_.runs[0]) {
+        tell("WARNING: this backup is partial, and its copy of " + target.name + " is from " +
+             second_text(copy.time) + ".");
+      } else if (copy.dumped_at && copy.time - copy.dumped_at > std::chrono::hours(1)) {
+        tell("Note: the dump in " + target.name + " is from " + second_text(copy.dumped_at) + ".");
+      }
+    }
+  }
+
+  void note_failure(const Target& target, const Error& error) {
+    merge_.wish.failed.push_back(target.entry);
+    report_.left_out.push_back(target.title() + ": " + model::printable(error.message));
+  }
+
+  // Checks that `target` can be filled, and adds it to the refills unless its data stays. An error ends
+  // the restore before it has changed anything, because the user must decide.
+  Status check(const Target& target) {
+    const Result<cli::VolumeSite> site =
+        target.node ? cli::volume_on(work_.daemon, target.node.str(), target.name)
+                    : cli::find_volume(work_.daemon, std::nullopt, target.name);
+    Status free = site.map([](const auto&) {});
+    if (site && target.must_exist && !site->exists() && !model::names_a_bind(target.name))
+      free = fail(ErrorKind::precondition,
+                  "it wasn't a plain volume; create it with `skep volume create`, and repeat this "
+                  "command");
+    if (!free) {
+      note_failure(target, free.error());
+      return {};
+    }
+    const Copy& copy = copy_of(target);
+    Refill refill{target, *site};
+    Json like = {{"Labels", {{kRestoredLabel, copy.snapshot}}}};
+    if (!site->exists()) {
+      like.update({{"Driver", target.driver.name}, {"DriverOpts", target.driver.options}});
+      like["Labels"].update(Json(target.labels));
+    }
+    refill.query += "&like=" + cli::url_escape(cli::compact(like));
+    if (target.is_file) refill.query += "&file=1";
+    const bool replaces = request_.existing == Existing::replace;
+    const std::string query = refill.query;
+    if (replaces || target.overlaps) refill.query += "&replace=1";
+    const std::string room = fmt::format("&bytes={}", copy.bytes);
+    free = cli::check_restore(work_.daemon, *site, query + room + (replaces ? "&replace=1" : ""));
+    if (free) refills_.push_back(refill);
+    // The conflict is about existing data if the permission to replace that resolves it.
+    if (!free && !replaces && free.error().kind == ErrorKind::conflict) {
+      free = cli::check_restore(work_.daemon, *site, query + "&replace=1");
+      if (free) return keep_existing(target, *site);
+    }
+    if (!free) note_failure(target, free.error());
+    return {};
+  }
+
+  Status keep_existing(const Target& target, const cli::VolumeSite& site) {
+    const Json present = parse_json<Json>(site.settings);
+    const bool is_done =
+        cli::text_at(present, std::string("/Labels/") + kRestoredLabel) == copy_of(target).snapshot;
+    // The spare copy that a move has left behind may be months older than the backup.
+    const bool is_spare = site.kind == cli::VolumeSite::Kind::spare;
+    if (is_spare || (!is_done && request_.existing != Existing::skip)) {
+      return fail(ErrorKind::conflict,
+                  target.title() + " has data; add --replace to overwrite it" +
+                      (is_spare ? "" : ", or --skip-existing to use it as it is"));
+    }
+    if (is_done) restored_.insert(target.name);
+    tell("Keeping " + target.title() + (is_done ? ", which was restored before." : "."));
+    return {};
+  }
+
+  // Stops the tasks that mount the target, on all nodes that share it.
+  Status stop_users(Refill& refill) {
+    cli::VolumeLease::Wish wish{.purpose = "a restore", .stops_users = true, .writes = true};
+    if (leased_.emplace(refill.target.name, refill.target.node).second) {
+      SKEP_TRY_ASSIGN(auto lease,
+                      cli::lease_for_copy(work_.daemon, wish, refill.site, refill.query));
+      if (lease) leases_.push_back(std::move(*lease));
+    }
+    wish.volumes = {refill.target.name};
+    for (const model::NodeId node : refill.target.other_nodes) {
+      if (!leased_.emplace(refill.target.name, node).second) continue;
+      wish.node = node.str();
+      SKEP_TRY_ASSIGN(cli::VolumeLease lease, cli::VolumeLease::take(work_.daemon, wish));
+      SKEP_TRY(lease.wait());
+      leases_.push_back(std::move(lease));
+    }
+    return {};
+  }
+
+  // Gives this manager the blobs that it lacks for the plan's images. One that fails is missed later.
+  Status upload_blobs() const {
+    SKEP_TRY_ASSIGN(const Json stored, work_.daemon.get("/skep/v1/blobs"));
+    std::set<std::string> present;
+    for (const Json& digest : stored) present.insert(cli::text_at(digest, ""));
+    for (const RestoredImage& image : plan_.images) {
+      const std::string folder = model::replace_all(image.digest, "sha256:", "/images/");
+      SKEP_TRY_ASSIGN(const std::string files,
+                      work_.restic.run({"ls", "--no-lock", backup_.snapshot, folder}));
+      for (const std::string& file : model::split(files, '\n')) {
+        const std::string digest = "sha256:" + file.substr(file.rfind('/') + 1);
+        if (!file.starts_with(folder + "/") || !model::is_image_id(digest)) continue;
+        if (!present.insert(digest).second) continue;
+        const Status sent =
+            upload_from_backup(work_.restic, {backup_.snapshot, file}, work_.daemon,
+                               "/skep/v1/blobs/" + digest + "?slow=1", "image " + image.name);
+        if (!sent) tell("WARNING: image " + image.name + ": " + sent.error().message);
+      }
+    }
+    return {};
+  }
+
+  // The options that choose the same backup and volumes again.
+  std::string options_to_repeat() const {
+    const RestoreWish& wish = request_.wish;
+    if (!wish.stack.empty()) return "--backup " + backup_.id + " --stack " + wish.stack;
+    return "--backup " + backup_.id + (wish.volume.empty() ? " --all" : " --volume " + wish.volume);
+  }
+
+  // Keeps tasks from starting on `names`. Returns the mark's id.
+  Result<std::string> mark(const std::set<std::string>& names) const {
+    const RestoreMark wanted{.options = options_to_repeat(),
+                             .volumes = {names.begin(), names.end()}};
+    SKEP_TRY_ASSIGN(const Json made, work_.daemon.post(kMarksPath, encode(wanted)));
+    return cli::text_at(made, "/ID");
+  }
+
+  // The volumes of the running services that now have both old and restored data.
+  std::set<std::string> mixed_volumes() const {
+    std::map<std::string, std::pair<bool, bool>> services;  // has a filled target, and a failed one
+    const auto has_failed = [&](const Target& one) {
+      return std::ranges::count(merge_.wish.failed, one.entry) > 0;
+    };
+    for (const Target& one : plan_.targets) {
+      for (const std::string& name : one.services) {
+        services[name].first |= !has_failed(one) && restored_.contains(one.name);
+        services[name].second |= has_failed(one);
+      }
+    }
+    std::set<std::string> names;
+    for (const Target& one : plan_.targets) {
+      for (const std::string& name : one.services) {
+        if (services[name].first && services[name].second) names.insert(one.name);
+      }
+    }
+    return names;
+  }
+
+  // Ends this restore's mark, and each interrupted restore whose volumes are now all from this backup.
+  Status finish_marks(const std::string& own) {
+    const std::set<std::string> mixed = mixed_volumes();
+    SKEP_TRY_ASSIGN(const std::string kept, mixed.empty() ? std::string() : mark(mixed));
+    for (const Target& one : plan_.targets) {
+      if (std::ranges::count(merge_.wish.failed, one.entry) > 0) restored_.erase(one.name);
+    }
+    // NAME@NODE restores only one of the volumes of that name.
+    const bool is_one_copy = request_.wish.volume.find('@') != std::string::npos;
+    SKEP_TRY_ASSIGN(const auto marks,
+                    work_.daemon.get(kMarksPath).and_then(&decode<std::vector<RestoreMark>>));
+    for (const RestoreMark& one : marks) {
+      const bool is_covered = (!is_one_copy || one.options == options_to_repeat()) &&
+                              std::ranges::all_of(one.volumes, [&](const auto& name) {
+                                return restored_.contains(name);
+                              });
+      if (one.id != kept && (one.id == own || is_covered)) {
+        SKEP_TRY(work_.daemon.del("/skep/v1/volume-leases/" + one.id));
+      } else {
+        tell("WARNING: a restore is unfinished: " + unfinished_restore_advice(one.options) + ".");
+      }
+    }
+    if (!mixed.empty()) report_.starting.clear();  // some of them wait, and the user has been told
+    return {};
+  }
+
+  // Running services stay stopped until all volumes are filled, so none sees a mix of old and new.
+  Status carry_out() {
+    std::erase_if(refills_, [&](Refill& one) {
+      const Status stopped = stop_users(one);
+      if (!stopped) note_failure(one.target, stopped.error());
+      return !stopped;
+    });
+    std::string own_mark;
+    if (refills_.size() > 1) {
+      std::set<std::string> names;
+      for (const Refill& one : refills_) names.insert(one.target.name);
+      // This comes first, because an interrupted job can't say it.
+      tell("Note: " + unfinished_restore_advice(options_to_repeat()) + ".");
+      SKEP_TRY_ASSIGN(const auto earlier,
+                      work_.daemon.get(kMarksPath).and_then(&decode<std::vector<RestoreMark>>));
+      SKEP_TRY_ASSIGN(own_mark, mark(names));
+      // The same mark of an interrupted restore may guard a mix, so it ends only when all is filled.
+      if (std::ranges::count(earlier, own_mark, &RestoreMark::id) > 0) own_mark.clear();
+    }
+    for (const Refill& one : refills_) {
+      const Copy& copy = copy_of(one.target);
+      const Status filled =
+          upload_from_backup(work_.restic, copy, one.site.daemon,
+                             one.site.path("restore?" + one.query), one.target.title());
+      if (!filled) {
+        note_failure(one.target, filled.error());
+        SKEP_TRY(work_.restic.reach());  // the others would fail as well
+        continue;
+      }
+      tell("Restored " + one.target.title() + " (" + cli::format_decimal_bytes(copy.bytes) + ").");
+      restored_.insert(one.target.name);
+      std::ranges::copy(one.target.services, std::back_inserter(report_.starting));
+    }
+    SKEP_TRY(upload_blobs());
+    tell_progress("Creating the services");
+    merge_.filled = plan_.targets;
+    SKEP_TRY_ASSIGN(plan_, merge());
+    SKEP_TRY(finish_marks(own_mark));
+    for (const cli::VolumeLease& lease : leases_) SKEP_TRY(lease.end());
+    std::ranges::copy(plan_.services, std::back_inserter(report_.starting));
+    return {};
+  }
+
+  const Work& work_;
+  const JobRequest& request_;
+  Listed backup_;
+  MergeRequest merge_;
+  std::string state_;  // the cluster's snapshot
+  MergeAnswer plan_;
+  std::vector<Refill> refills_;
+  std::vector<cli::VolumeLease> leases_;
+  std::set<std::pair<std::string, model::NodeId>> leased_;
+  std::set<std::string> restored_;  // the names of the targets that have this backup's data
+  JobReport report_;
+};
+
+}  // namespace
+
+Result<JobReport> restore_backup(const Work& work) {
+  return RestoreRun(work).make();
+}
+
+}  // namespace skep::backup

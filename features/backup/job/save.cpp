@@ -1,0 +1,541 @@
+// Carries out a SavePlan, moment by moment, and then saves the state and the stored images.
+//
+// A run may take hours, so the plan is fetched again as it goes: tasks change, and volumes move. A
+// volume that fails doesn't stop the others. A repository that is full or gone ends the run.
+// SPDX-License-Identifier: Apache-2.0
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <future>
+#include <list>
+#include <thread>
+
+#include "cli/client/volume_data.hpp"
+#include "cli/clock.hpp"
+#include "cli/commands/commands.hpp"
+#include "cli/values.hpp"
+#include "core/base/printable.hpp"
+#include "core/base/text.hpp"
+#include "core/rules/local_volumes.hpp"
+#include "core/rules/mounts.hpp"
+#include "features/backup/job/capture.hpp"
+#include "features/backup/job/repository.hpp"
+#include "features/backup/json.hpp"
+#include "features/backup/rules/state.hpp"
+#include "lib/os_error.hpp"
+
+namespace skep::backup {
+namespace {
+
+using Clock = cli::Deadline::clock;
+
+constexpr std::chrono::hours kCommandTimeMax{1};
+constexpr size_t kCommandOutputBytes = 200;  // of its end, for the user
+// How long a command waits for its task to start, as during an update.
+constexpr std::chrono::minutes kTaskStartWaitMax{2};
+constexpr std::chrono::seconds kPlanAgeMax{2};
+// A link that breaks gets this many tries for each snapshot, and this long to come back.
+constexpr int kUploadTriesMax = 3;
+constexpr std::chrono::minutes kLinkWaitMax{2}, kScheduledLinkWaitMax{35};
+constexpr std::chrono::seconds kLinkPoll{5};
+constexpr std::chrono::minutes kStallWhileStopped{15};  // as long as a node lets containers wait
+constexpr size_t kVolumeLabelsBytesMax = 16 << 10;
+constexpr size_t kPausesMax = 500;
+
+// Runs `command` with the shell of its task's container.
+Status run_command(const cli::Daemon& daemon, const Command& command) {
+  const Json exec = {
+      {"Cmd", {"sh", "-c", command.text}}, {"AttachStdout", true}, {"AttachStderr", true}};
+  SKEP_TRY_ASSIGN(const Json made,
+                  daemon.post("/containers/" + command.task.str() + "/exec", exec));
+  const std::string path = "/exec/" + cli::url_escape(cli::text_at(made, "/Id"));
+  SKEP_TRY_ASSIGN(cli::Connection connection, cli::hijack(daemon, path + "/start", "{}"));
+  std::string output;
+  cli::FramedStream frames;
+  for (const cli::Deadline deadline = cli::deadline_after(kCommandTimeMax);;) {
+    SKEP_TRY(frames.feed(std::exchange(connection.received(), ""),
+                         [&](cli::OutputStream, std::string_view bytes) { output += bytes; }));
+    output.erase(0, output.size() - std::min(output.size(), kCommandOutputBytes));
+    if (connection.has_ended()) break;
+    const Status advanced = connection.advance(deadline);
+    if (Clock::now() >= deadline)
+      return fail(ErrorKind::deadline, "its command didn't end within an hour");
+    SKEP_TRY(advanced);
+  }
+  SKEP_TRY_ASSIGN(const Json ended, daemon.get(path + "/json"));
+  const Json& code = cli::value_at(ended, "/ExitCode");
+  if (!code.is_number()) return fail(ErrorKind::unavailable, "the connection to its command broke");
+  if (code == 0) return {};
+  // The output may hold secrets, so it isn't part of the failure, which every role can read.
+  for (const std::string& line : model::split(output, '\n')) {
+    if (!line.empty()) tell(line);
+  }
+  return fail(ErrorKind::unavailable, "its command exited with " + cli::compact(code));
+}
+
+// Takes what a restore needs of the node's word about a volume. skep's own labels are left out,
+// except those that describe a stack's folder: the others would be a worker's say in later backups.
+void note_settings(const CaptureNote& found, Copy& copy) {
+  model::Labels options = found.driver.options;
+  copy.size_option = model::label_value(options, "size").substr(0, 32);
+  options.erase("size");
+  copy.has_settings =
+      !options.empty() || model::volume_driver_name(found.driver.name) != model::kLocalVolumeDriver;
+  copy.is_file = found.type == CaptureNote::Type::file;
+  size_t bytes = 0;
+  for (const auto& [name, value] : found.labels) {
+    const bool is_kept = !name.starts_with("skep.") || name.starts_with("skep.stack.");
+    if (is_kept && (bytes += name.size() + value.size()) <= kVolumeLabelsBytesMax)
+      copy.volume_labels[name] = value;
+  }
+}
+
+// A node ignores a mount's options if it has a volume of that name, which then isn't the share.
+Status check_is_share(const Item& item, const CaptureNote& found) {
+  const auto identity = [](const model::VolumeDriverConfig& driver) {
+    const bool is_local = model::volume_driver_name(driver.name) == model::kLocalVolumeDriver;
+    return std::pair(is_local, model::label_value(driver.options, "device"));
+  };
+  if (item.kind != Item::Kind::shared || !item.driver ||
+      identity(*item.driver) == identity(found.driver))
+    return {};
+  return fail(ErrorKind::conflict,
+              "the node that reads it has another volume of that name; remove that with `skep "
+              "volume rm`");
+}
+
+// A step while its moment is being saved.
+struct Reading {
+  Step step;
+  std::string name;  // on its node
+  Capture* capture = nullptr;
+  std::optional<cli::VolumeLease> lease{};
+  uint64_t bytes = 0;
+  Copy copy{};
+  bool is_ready = false;  // its first pass is done, and nothing has failed
+};
+
+class BackupRun {
+ public:
+  explicit BackupRun(const Work& work) : work_(work) {}
+
+  Result<JobReport> make() {
+    SKEP_TRY(fetch_plan());
+    for (const Moment& moment : plan_.moments) {
+      for (const Step& step : moment.steps) names_.insert(step.item.name);
+    }
+    for (std::optional<Moment> moment;;) {
+      if (Clock::now() - fetched_at_ > kPlanAgeMax) SKEP_TRY(fetch_plan());
+      if (!(moment = next_moment())) SKEP_TRY(fetch_plan());
+      if (!moment && !(moment = next_moment())) break;
+      SKEP_TRY(save_moment(*moment));
+    }
+    return conclude();
+  }
+
+ private:
+  // Volumes that have appeared since the run began are left to the next one, so that it ends.
+  Status fetch_plan() {
+    const bool is_first = fetched_at_ == Clock::time_point();
+    SKEP_TRY_ASSIGN(plan_, work_.daemon.get(kBackupsPath + "/plan").and_then(&decode<SavePlan>));
+    fetched_at_ = Clock::now();
+    for (Moment& moment : plan_.moments) {
+      std::erase_if(moment.steps, [&](const Step& step) {
+        return !is_first && !names_.contains(step.item.name);
+      });
+    }
+    return {};
+  }
+
+  std::optional<Moment> next_moment() const {
+    const auto found = std::ranges::find_if(plan_.moments, [&](const Moment& moment) {
+      return std::ranges::any_of(
+          moment.steps, [&](const Step& step) { return !outcomes_.contains(step.item.key()); });
+    });
+    return found == plan_.moments.end() ? std::nullopt : std::optional(*found);
+  }
+
+  // Replaces `step` by its present form. Returns false if its item is no longer in the plan.
+  Result<bool> refresh(Step& step) {
+    SKEP_TRY(fetch_plan());
+    for (const Moment& moment : plan_.moments) {
+      for (const Step& now : moment.steps) {
+        if (now.item.key() != step.item.key()) continue;
+        step = now;
+        return true;
+      }
+    }
+    return false;
+  }
+
+  void note_failure(Reading& reading, const Error& error) {
+    reading.is_ready = false;
+    const std::string why = model::printable(cli::ellipsis(error.message, 1000));
+    outcomes_[reading.step.item.key()] = {.why = why};
+  }
+
+  Status run_commands(Reading& reading) {
+    const Step& step = reading.step;
+    if (!step.obstacle.empty()) return fail(ErrorKind::unavailable, step.obstacle);
+    for (const Command& command : step.commands) {
+      tell_progress(step.item.title() + ": running its command");
+      const auto [known, is_new] = commands_.try_emplace(command);
+      if (is_new) known->second = {run_command(work_.daemon, command), cli::now()};
+      reading.copy.dumped_at = known->second.second;
+      if (const Status& ran = known->second.first; !ran) return ran;
+    }
+    return {};
+  }
+
+  // Runs the step's commands. Waits a while for their tasks, and tries once more if an update has
+  // stopped a task during its command.
+  Status prepare(Reading& reading) {
+    Step& step = reading.step;
+    const cli::Deadline limit =
+        start_limits_.try_emplace(step.item.services(), cli::deadline_after(kTaskStartWaitMax))
+            .first->second;
+    for (bool is_last_try = false;;) {
+      const Status ran = run_commands(reading);
+      const bool waits = step.may_clear && Clock::now() < limit;
+      if (ran || (!waits && (!step.obstacle.empty() || std::exchange(is_last_try, true))))
+        return ran;
+      if (waits) {
+        tell_progress(step.item.title() + ": waiting for its task to start");
+        std::this_thread::sleep_for(std::chrono::seconds(1));
+      }
+      SKEP_TRY_ASSIGN(const bool is_planned, refresh(step));
+      if (!is_planned) return ran;
+    }
+  }
+
+  Result<cli::VolumeLease> lease_of(const Step& step) const {
+    return cli::VolumeLease::take(work_.daemon, {.volumes = {step.item.name},
+                                                 .node = step.reader ? step.reader.str() : "",
+                                                 .purpose = "a backup",
+                                                 .stops_users = step.item.method == Method::stop});
+  }
+
+  // Has the step's node mount the item, and make the first pass.
+  Status add(Reading& reading, std::map<model::NodeId, Capture>& captures) {
+    Step& step = reading.step;
+    const Item& item = step.item;
+    model::NodeId node = step.reader;
+    if (item.kind == Item::Kind::cluster) {
+      SKEP_TRY_ASSIGN(reading.lease, lease_of(step));
+      SKEP_TRY_ASSIGN(const std::string id, reading.lease->wait());
+      node = model::NodeId::parse(id).value_or(model::NodeId());
+    }
+    CaptureNote found;
+    if (node && step.is_mounted_anew) {
+      reading.name = fmt::format("skep-backup-{:016x}", model::record_id({}, item.key()).bits.low);
+      SKEP_TRY(work_.daemon.on_node(node.str())
+                   .post("/volumes/create",
+                         Json{{"Name", reading.name}, {"DriverOpts", item.driver->options}}));
+    }
+    if (node) {
+      if (!captures.contains(node)) {
+        SKEP_TRY_ASSIGN(Capture capture, Capture::open(work_, node, waited_[node]));
+        captures.emplace(node, std::move(capture));
+      }
+      reading.capture = &captures.at(node);
+      const CaptureRequest request{CaptureRequest::Op::add, reading.name,
+                                   reading.lease ? reading.lease->id() : "", item.method};
+      SKEP_TRY_ASSIGN(found, reading.capture->add(request, item.title()));
+    }
+    if (found.type == CaptureNote::Type::missing || found.type == CaptureNote::Type::special) {
+      const bool is_special =
+          found.type == CaptureNote::Type::special && model::names_a_bind(item.name);
+      outcomes_[item.key()] = {is_special ? Outcome::Kind::no_data : Outcome::Kind::absent};
+      return {};
+    }
+    SKEP_TRY(check_is_share(item, found));
+    note_settings(found, reading.copy);
+    reading.bytes = found.bytes;
+    reading.copy.lacked_room = item.method != Method::live && !found.is_staged;
+    reading.is_ready = true;
+    return {};
+  }
+
+  // Stops the tasks that must stop, and has the nodes take the moment. Returns whether all containers
+  // may run again.
+  Result<bool> take(std::list<Reading>& readings) {
+    std::set<Capture*> captures;
+    for (Reading& one : readings) {
+      if (!one.is_ready) continue;
+      captures.insert(one.capture);
+      if (one.step.item.method != Method::stop || one.lease) continue;
+      SKEP_TRY_ASSIGN(one.lease, lease_of(one.step));
+      SKEP_TRY(one.lease->wait());
+    }
+    for (Reading& one : readings) one.copy.time = cli::now();
+    bool is_staged = true;
+    for (Capture* capture : captures) {
+      SKEP_TRY_ASSIGN(const bool has_resumed, capture->take());
+      is_staged &= has_resumed;
+    }
+    return is_staged;
+  }
+
+  // Fails if a lease has ended before, because its tasks may then have run during the copy.
+  static Status end_leases(std::list<Reading>& readings, Method from) {
+    Status all;
+    for (Reading& one : readings) {
+      if (!one.lease || one.step.item.method < from) continue;
+      if (const Status ended = std::exchange(one.lease, std::nullopt)->end(); !ended) all = ended;
+    }
+    return all;
+  }
+
+  // Calls `save`, and again if the link to the repository has broken and come back. Sets `fatal_` if
+  // the repository is full or gone. `may_repeat` tells whether the failure may be restic's.
+  template <class Save>
+  auto insist(const Save& save, const std::function<bool()>& may_repeat) -> decltype(save()) {
+    for (int tries = 1;; ++tries) {
+      auto saved = save();
+      if (saved || !may_repeat()) return saved;
+      const ErrorKind kind = saved.error().kind;
+      Status reached = kind == ErrorKind::unavailable ? work_.restic.reach() : fail(saved.error());
+      const auto is_passing = [&] {
+        return !reached && kind == ErrorKind::unavailable &&
+               (reached.error().kind == ErrorKind::deadline || reached.error().kind == kind);
+      };
+      const auto wait = work_.job.is_scheduled ? kScheduledLinkWaitMax : kLinkWaitMax;
+      for (const cli::Deadline end = cli::deadline_after(wait); is_passing() && Clock::now() < end;
+           reached = work_.restic.reach()) {
+        tell_progress("Waiting for the repository");
+        std::this_thread::sleep_for(kLinkPoll);
+      }
+      if (!reached) fatal_ = reached;
+      if (!reached || tries == kUploadTriesMax) return saved;
+      tell("Trying again after: " + saved.error().message);
+    }
+  }
+
+  Status upload(Reading& reading) {
+    const std::string title = reading.step.item.title();
+    const auto [file, words] = volume_words(work_, run_, reading.step.item.name);
+    const bool holds_tasks = reading.lease && reading.step.item.method == Method::stop;
+    bool node_has_failed = false;
+    const auto produce = [&](const Restic::Write& write) {
+      uint64_t sent = 0;
+      Status written;
+      const Restic::Write count = [&](std::string_view bytes) {
+        tell_progress(title + ": uploading, " + share_text(sent += bytes.size(), reading.bytes));
+        const auto pass = [&] { return write(bytes); };
+        return written = holds_tasks ? reading.lease->during(pass, kStallWhileStopped) : pass();
+      };
+      const Status done = reading.capture->send(reading.name, title, count);
+      node_has_failed = !done && written;
+      return done;
+    };
+    const auto save = [&, words = words] { return work_.restic.save(words, produce); };
+    SKEP_TRY_ASSIGN(const Restic::Saved saved, insist(save, [&] { return !node_has_failed; }));
+    reading.copy.snapshot = saved.snapshot;
+    reading.copy.file = file;
+    reading.copy.run = run_;
+    reading.copy.bytes = saved.bytes;
+    report(title, saved);
+    return {};
+  }
+
+  static void report(const std::string& what, const Restic::Saved& saved) {
+    tell(fmt::format("Saved {} ({}, {} new).", what, cli::format_decimal_bytes(saved.bytes),
+                     cli::format_decimal_bytes(saved.new_bytes)));
+  }
+
+  void note_pause(const Moment& moment, Clock::time_point since) {
+    const model::Nanoseconds length = Clock::now() - since;
+    for (const std::string& service : moment.services)
+      pauses_[service] = std::max(pauses_[service], length);
+  }
+
+  // Takes the moment, and uploads the readings that are ready. An error is one of the whole moment.
+  Status take_and_upload(const Moment& moment, std::list<Reading>& readings,
+                         std::optional<Clock::time_point> stopped_since) {
+    const auto lacks_room = [](const Reading& one) { return one.is_ready && one.copy.lacked_room; };
+    const std::string long_pause = "WARNING: the node has no room for a staging copy of " +
+                                   moment.steps[0].item.title() +
+                                   ", so its users wait for the whole upload";
+    const bool was_told = std::ranges::any_of(readings, lacks_room);
+    if (was_told) {
+      tell(long_pause);
+      SKEP_TRY(work_.restic.run({"cat", "config"}));  // waits for a lock while the containers run
+    }
+    const Clock::time_point since = stopped_since.value_or(Clock::now());
+    SKEP_TRY_ASSIGN(const bool is_staged, take(readings));
+    if (is_staged) SKEP_TRY(end_leases(readings, Method::pause));
+    if (is_staged) note_pause(moment, since);
+    if (!is_staged && !was_told) tell(long_pause);
+    Status first_error;
+    for (Reading& one : readings) {
+      if (!one.is_ready || !fatal_) continue;
+      one.copy.lacked_room = !is_staged;
+      const Status saved = upload(one);
+      if (!saved) note_failure(one, saved.error());
+      if (first_error) first_error = saved;
+    }
+    if (!is_staged) note_pause(moment, since);
+    SKEP_TRY(end_leases(readings, Method::none));
+    // Without a staging copy, only the last volume's answer says that no container ran in between.
+    return is_staged ? Status() : first_error;
+  }
+
+  // Gives each step of the moment an outcome. An error ends the run.
+  Status save_moment(const Moment& moment) {
+    std::list<Reading> readings;
+    std::map<model::NodeId, Capture> captures;
+    std::optional<Clock::time_point> stopped_since;
+    for (const Step& step : moment.steps) {
+      Reading& one = readings.emplace_back(Reading{step, step.item.name});
+      // A cluster volume has one lease, so its tasks stop before the first pass.
+      const bool stops_now =
+          step.item.kind == Item::Kind::cluster && step.item.method == Method::stop;
+      if (stops_now || !step.commands.empty()) SKEP_TRY(reached_.get());
+      if (stops_now && !stopped_since) stopped_since = Clock::now();
+      const Status added = prepare(one).and_then([&] { return add(one, captures); });
+      if (!added) note_failure(one, added.error());
+    }
+    SKEP_TRY(reached_.get());  // nothing is paused for a repository that is gone
+    const Status saved = std::ranges::any_of(readings, &Reading::is_ready)
+                             ? take_and_upload(moment, readings, stopped_since)
+                             : Status();
+    captures.clear();
+    for (Reading& one : readings) {
+      if (one.is_ready && !saved) note_failure(one, saved.error());
+      if (one.is_ready) outcomes_[one.step.item.key()] = {Outcome::Kind::saved, one.copy};
+      if (one.name != one.step.item.name) remove_borrowed_volume(one);
+    }
+    return fatal_;
+  }
+
+  // This deletes no data of a share. The node needs a moment to see that the capture has ended.
+  void remove_borrowed_volume(const Reading& reading) const {
+    const cli::Daemon node = work_.daemon.on_node(reading.step.reader.str());
+    Result<Json> removed = node.del("/volumes/" + reading.name);
+    for (const cli::Deadline end = cli::deadline_after(std::chrono::seconds(10));
+         !removed && removed.error().kind == ErrorKind::conflict && Clock::now() < end;
+         removed = node.del("/volumes/" + reading.name))
+      std::this_thread::sleep_for(std::chrono::milliseconds(100));
+    if (!removed && removed.error().kind != ErrorKind::not_found)
+      tell("WARNING: " + removed.error().message);
+  }
+
+  // Returns the folders of the stored images that this manager has in full.
+  Result<Restic::Words> image_folders(Manifest& manifest) const {
+    SKEP_TRY_ASSIGN(const Json images, work_.daemon.get("/skep/v1/images"));
+    if (::symlink((work_.job.data_dir + "/stored-images").c_str(), "images") != 0)
+      return fail_errno("can't link the stored images");
+    std::set<std::string> folders;
+    for (const Json& image : images) {
+      const std::string folder =
+          "images/" + model::split(cli::text_at(image, "/Digest"), ':').back();
+      std::error_code error;
+      uint64_t bytes = 0;
+      for (std::filesystem::directory_iterator file(folder, error), end; !error && file != end;) {
+        bytes += file->file_size(error);
+        if (!error) file.increment(error);
+      }
+      if (error || std::cmp_less(bytes, cli::integer_at(image, "/Size"))) {
+        manifest.failures.push_back(
+            {"image " + cli::text_at(image, "/Name"), "this manager has no whole copy of it yet"});
+      } else {
+        folders.insert(folder);
+      }
+    }
+    return Restic::Words(folders.begin(), folders.end());
+  }
+
+  JobReport report_of(const Manifest& manifest, const Listed& backup) const {
+    JobReport report{.run = model::BackupRun{.backup = backup.id,
+                                             .complete = backup.complete,
+                                             .bytes = backup.bytes},
+                     .copies = copies_in(manifest)};
+    for (const auto& [service, length] : pauses_) {
+      tell(fmt::format("Service {} was paused for {:.2f} s.", service, length.count() / 1e9));
+      if (report.pauses.size() < kPausesMax) report.pauses.push_back({service, length});
+    }
+    for (const Moment& moment : plan_.moments) {
+      for (const Step& step : moment.steps) {
+        const Outcome::Kind kind = outcomes_.at(step.item.key()).kind;
+        const Item place{.name = step.item.name, .node = step.item.node};
+        if (place.node && kind == Outcome::Kind::absent) report.gone.push_back(place);
+        if (step.is_lost && kind == Outcome::Kind::saved) report.found.push_back(place);
+      }
+    }
+    for (const std::string& note : manifest.notes) tell("Note: " + note + ".");
+    for (const std::string& name : plan_.uncovered) tell(uncovered_text(name));
+    std::string failures;
+    for (const Failure& one : manifest.failures) {
+      tell("Can't save " + one.what + ": " + one.why);
+      model::append_item(failures, "; ", one.what + ": " + one.why);
+    }
+    if (!failures.empty())
+      report.failure = "backup " + backup.id + " is partial; it has no new copy of " + failures;
+    return report;
+  }
+
+  Result<JobReport> conclude() {
+    SKEP_TRY(reached_.get());
+    tell_progress("Saving the cluster's state");
+    SKEP_TRY(cli::download_snapshot(work_.daemon, Json{{"plain", true}}, "cluster.snapshot"));
+    Result<Catalog> catalog = catalog_.get();
+    if (!catalog) catalog = insist([&] { return read_catalog(work_.restic); }, [] { return true; });
+    SKEP_TRY(catalog);
+    SKEP_TRY_ASSIGN(const Manifest previous, needs_previous(plan_, outcomes_)
+                                                 ? newest_manifest(work_, *catalog)
+                                                 : Result<Manifest>(Manifest()));
+    Manifest manifest = make_manifest(plan_, outcomes_, previous);
+    manifest.cluster = work_.job.cluster;
+    manifest.time = cli::now();
+    SKEP_TRY_ASSIGN(Restic::Words paths, image_folders(manifest));
+    const size_t images = paths.size();
+    paths.push_back("cluster.snapshot");
+    const auto write = [&] { return write_backup(work_, run_, manifest, paths); };
+    SKEP_TRY_ASSIGN(const auto written, insist(write, [] { return true; }));
+    report(fmt::format("the cluster's state and {} stored image{}", images, images == 1 ? "" : "s"),
+           written.second);
+    JobReport report = report_of(manifest, written.first);
+    catalog->backups.push_back(written.first);
+    // A backup may have been pinned during the run, so the list is read again before any goes.
+    Status pruned;
+    if (has_garbage(work_, *catalog)) {
+      catalog = read_catalog(work_.restic);
+      pruned = catalog ? apply_retention(work_, *catalog) : fail(catalog.error());
+    }
+    if (!pruned && report.failure.empty()) {
+      report.failure = "backup " + written.first.id +
+                       " is complete, but old ones weren't deleted: " + pruned.error().message;
+    }
+    keep_reserve(work_);
+    return report;
+  }
+
+  const Work& work_;
+  const std::string run_ = std::to_string(cli::now().unix_ns);
+  // Each start of restic takes half a second for its key, so these two run beside the first pass.
+  const std::shared_future<Status> reached_ =
+      std::async(std::launch::async, [this] { return work_.restic.reach(); });
+  std::future<Result<Catalog>> catalog_ =
+      std::async(std::launch::async, [this, reached = reached_] {
+        return reached.get().and_then([&] { return read_catalog(work_.restic); });
+      });
+  SavePlan plan_;
+  Clock::time_point fetched_at_;
+  std::set<std::string> names_;  // of the items in the first plan
+  Outcomes outcomes_;
+  // Each command runs once, even if its task has several volumes. The time is that of its end.
+  std::map<Command, std::pair<Status, model::WallTime>> commands_;
+  std::map<std::vector<std::string>, cli::Deadline> start_limits_;  // by the services waited for
+  std::map<model::NodeId, model::Nanoseconds> waited_;
+  std::map<std::string, model::Nanoseconds> pauses_;  // by service
+  Status fatal_;
+};
+
+}  // namespace
+
+Result<JobReport> save_backup(const Work& work) {
+  return BackupRun(work).make();
+}
+
+}  // namespace skep::backup

@@ -1,0 +1,91 @@
+// What backups add to the core: two labels, one write, and a check of the status.
+// SPDX-License-Identifier: Apache-2.0
+#include "features/backup/feature.hpp"
+
+#include <fmt/core.h>
+
+#include "core/status/status.hpp"
+#include "features/backup/rules/state.hpp"
+
+namespace skep::backup {
+namespace {
+
+// "data", or "data and 2 more".
+std::string first_of(const std::vector<std::string>& names) {
+  return names[0] + (names.size() > 1 ? fmt::format(" and {} more", names.size() - 1) : "");
+}
+
+// Empty if backups are off and there are no volumes.
+std::string assess_backups(const store::View& view, model::WallTime now,
+                           std::vector<status::Problem>& problems) {
+  if (!view.cluster()) return "";
+  const model::Backups& state = view.cluster()->backups;
+  const auto warn = [&](const std::string& what, const std::string& why) {
+    problems.push_back({.what = what, .why = why});
+  };
+  view.each<model::VolumeLease>([&](const store::Row<model::VolumeLease>& lease) {
+    if (lease->lasting) warn("a restore is unfinished", unfinished_restore_advice(lease->purpose));
+  });
+  const std::vector<Holding> all = holdings(view);
+  if (const std::vector<std::string> names = uncovered(view, all); !names.empty()) {
+    warn("no backup covers " + first_of(names),
+         state.location.empty()
+             ? "the label skep.backup has no effect until you run `skep backup init`"
+             : "`skep backup volumes` lists the data; give its service the label "
+               "skep.backup=pause, or skep.backup=off if it needs no backup");
+  }
+  if (state.location.empty())
+    return all.empty() && problems.empty() ? "" : "off; `skep backup init` turns them on";
+  std::set<std::string> without_room;
+  for (const model::BackupCopy& copy : state.copies) {
+    if (copy.lacked_room) without_room.insert(copy.key);
+  }
+  std::vector<std::string> lost, slow;
+  for (const Holding& one : all) {
+    if (!one.item.is_saved()) continue;
+    if (one.is_lost) lost.push_back(one.item.name + "@" + one.item.hostname);
+    if (one.item.method > Method::live && without_room.contains(one.item.key()))
+      slow.push_back(one.item.title());
+  }
+  if (!lost.empty()) {
+    warn("the data of " + first_of(lost) + " is lost",
+         "backups keep its last copy until you restore it, or run `skep volume forget " + lost[0] +
+             "`");
+  }
+  if (!slow.empty()) {
+    warn(
+        "a backup pauses the users of " + first_of(slow) + " for the whole upload",
+        "the node has no room for a staging copy; free some space there, or use skep.backup=exec:");
+  }
+  if (const std::string why = last_failure(state); !why.empty())
+    warn("the last backup failed", why);
+  if (const std::string why = why_overdue(state, now); !why.empty())
+    warn("a backup is overdue", why);
+  const std::string minute = second_text(state.succeeded_at).substr(0, 16);
+  return (state.succeeded_at ? "the last complete one is from " + minute + " UTC"
+                             : "none is complete yet") +
+         (state.running_on ? "; one is running" : "") +
+         (state.progress.empty() ? "" : " (" + state.progress + ")");
+}
+
+constexpr model::FeatureLabel kLabels[] = {
+    {.name = kBackupLabel,
+     .needs = model::Role::deploy,
+     .validate_value = [](const std::string& value) -> Status {
+       SKEP_TRY(parse_choice(value));
+       return {};
+     },
+     .guards_data = [](const std::string& value) { return value != "off"; }},
+    {.name = kExcludeLabel, .needs = model::Role::deploy, .validate_value = &validate_exclusions},
+};
+
+}  // namespace
+
+constinit const model::FeatureRules kRules = {
+    .name = "backups",
+    .labels = kLabels,
+    .apply = &apply_request,
+    .assess = &assess_backups,
+};
+
+}  // namespace skep::backup

@@ -1,0 +1,223 @@
+// Merges the rows of the record into items. Methods come from the services' present specs, so a new
+// label also counts for a volume that exists already.
+// SPDX-License-Identifier: Apache-2.0
+#include "features/backup/rules/item.hpp"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+
+#include "core/orchestrator/restart.hpp"
+#include "core/rules/features.hpp"
+#include "core/rules/modes.hpp"
+#include "core/rules/mounts.hpp"
+#include "core/rules/system_objects.hpp"
+#include "core/store/volume_records.hpp"
+#include "core/store/volumes.hpp"
+
+namespace skep::backup {
+namespace {
+
+using model::ServiceMount;
+using model::VolumeRecord;
+using Holdings = std::map<std::string, Holding>;
+
+// Adds `item`, or its mounts to the item with the same key.
+Holding& add_item(const store::View& view, Holdings& all, Item item) {
+  const std::vector<ServiceMount> mounts = std::exchange(item.mounts, {});
+  Holding& holding = all.try_emplace(item.key(), Holding{item}).first->second;
+  holding.item.labels.merge(item.labels);
+  for (ServiceMount mount : mounts) {
+    mount.labels = store::labels_of(view, mount);
+    if (std::ranges::count(holding.item.mounts, mount.service, &ServiceMount::service) == 0)
+      holding.item.mounts.push_back(std::move(mount));
+  }
+  return holding;
+}
+
+// What the present spec of the mount's service would mount in that slot on `node`.
+std::vector<VolumeRecord> declared_by(const store::View& view, const model::Service& service,
+                                      uint64_t slot, model::NodeId node) {
+  const store::Row<model::ServiceSpec> spec = view.spec_of(service);
+  model::Task task = orchestrator::make_task(service, slot, {}, {});
+  task.node = node;
+  if (model::is_global(spec->mode)) task.slot = node;
+  return store::volumes_of(view, task, *spec);
+}
+
+// A share's options are its service's present ones, because its password may have changed.
+std::optional<model::VolumeDriverConfig> driver_of(const store::View& view,
+                                                   const VolumeRecord& row) {
+  for (const ServiceMount& mount : row.mounts) {
+    const auto service = row.shared ? view.service_by_name(mount.service) : nullptr;
+    if (!service) continue;
+    for (const VolumeRecord& now : declared_by(view, *service, mount.slot, row.node)) {
+      if (now.name == row.name && now.shared && now.driver) return now.driver;
+    }
+  }
+  return row.driver;
+}
+
+// A volume that is named after its node has no claim. It is held by the replicas that run with it, and
+// by its last one if that has started with no other since.
+void add_holders_by_name(const store::View& view, const VolumeRecord& row,
+                         const ServiceMount& mount, std::vector<Holder>& holders) {
+  const store::Row<model::Service> service = view.service_by_name(mount.service);
+  if (!service || !mount.used_at || model::is_global(view.spec_of(*service)->mode)) return;
+  const auto is_later = [&](const store::Row<VolumeRecord>& other) {
+    const auto same = std::ranges::find(other->mounts, mount.service, &ServiceMount::service);
+    return same->slot == mount.slot && same->source == mount.source &&
+           same->used_at > mount.used_at;
+  };
+  std::set<uint64_t> slots;
+  if (std::ranges::none_of(view.tagged<VolumeRecord>(store::mounted_by_tag(mount.service)),
+                           is_later))
+    slots.insert(mount.slot);
+  view.each_task_of_slot(service->id, mount.slot, [&](const store::Row<model::Task>& task) {
+    if (task->node != row.node && task->status.state == model::TaskState::running && task->wanted())
+      slots.clear();
+  });
+  for (const store::Row<model::Task>& task : store::tasks_using(view, row)) {
+    if (task->service == service->id && task->wanted()) slots.insert(task->slot.number);
+  }
+  for (const uint64_t slot : slots) holders.push_back({mount.service, slot});
+}
+
+std::vector<Holder> holders_of(const store::View& view, const VolumeRecord& row) {
+  std::vector<Holder> holders;
+  std::set<std::string> names = {row.name};  // a claim has a bind's path as it was written
+  for (const ServiceMount& mount : row.mounts) {
+    if (model::names_a_bind(mount.source))
+      names.insert(mount.source.substr(0, model::kVolumeNameLengthMax));
+    add_holders_by_name(view, row, mount, holders);
+  }
+  for (const std::string& name : names) {
+    for (const auto& claim : view.tagged<model::VolumeClaim>(store::claim_tag(name))) {
+      if (claim->node == row.node) holders.push_back({claim->service, claim->slot, name});
+    }
+  }
+  return holders;
+}
+
+void add_row(const store::View& view, Holdings& all, const VolumeRecord& row) {
+  const store::Row<model::Node> node = view.node(row.node);
+  Item item{.name = row.name,
+            .kind = row.shared ? Item::Kind::shared : Item::Kind::local,
+            .driver = driver_of(view, row),
+            .labels = row.labels,
+            .mounts = row.mounts};
+  if (!row.shared) {
+    item.node = row.node;
+    item.hostname = node ? node->description.hostname : row.hostname;
+    item.reported_shared = row.reported_shared;
+    item.holders = holders_of(view, row);
+  }
+  Holding& holding = add_item(view, all, std::move(item));
+  if (node) holding.nodes.push_back(row.node);
+  holding.is_lost = !row.shared && store::is_lost(view, row);
+  holding.is_confirmed |= row.state != VolumeRecord::State::expected;
+}
+
+// Adds the service's cluster volumes, and the shares that it declares even if it has never run. Of
+// the names that depend on the slot, only those of the first replica and of present tasks are known.
+void add_declared(const store::View& view, Holdings& all, const model::Service& service) {
+  const store::Row<model::ServiceSpec> spec = view.spec_of(service);
+  const std::vector<model::Mount>& mounts = spec->task.container.mounts;
+  if (std::ranges::none_of(mounts, &model::Mount::is_volume)) return;
+  const auto add_cluster_volume = [&](const std::string& name, const model::Mount& mount) {
+    if (!store::volume_named(view, name)) return;
+    const ServiceMount own{service.name, 0, model::stack_name(spec->labels), mount.source,
+                           mount.target};
+    add_item(view, all, {.name = name, .kind = Item::Kind::cluster, .mounts = {own}});
+  };
+  const uint64_t first = service.job ? 0 : 1;
+  const model::Task task = orchestrator::make_task(service, first, {}, {});
+  for (const model::Mount& mount : mounts) {
+    if (mount.is_volume())
+      add_cluster_volume(model::mount_text(mount.source, task, *spec, nullptr), mount);
+  }
+  view.each_task_of_service(service.id, [&](const store::Row<model::Task>& one) {
+    for (const model::TaskVolume& volume : one->volumes)
+      add_cluster_volume(volume.name, view.spec_of(*one)->task.container.mounts.at(volume.mount));
+  });
+  for (const VolumeRecord& row : store::volumes_of(view, task, *spec)) {
+    const auto stored = store::records_named(view, row.name);
+    if (row.shared && row.driver && stored.empty()) add_row(view, all, row);
+    // An administrator has made this one for the service, which hasn't run with it yet.
+    for (const store::Row<VolumeRecord>& made : stored) {
+      if (!made->mounts.empty() || !(made->shared || made->filled)) continue;
+      VolumeRecord mounted = *made;
+      mounted.mounts = row.mounts;
+      add_row(view, all, mounted);
+    }
+  }
+}
+
+// What the services say comes before the volume's own label. A command there has no task to run in.
+Method method_of(const Item& item) {
+  Method method = Method::none;
+  for (const ServiceMount& mount : item.mounts)
+    method = std::max(method, choice_of(mount, item.name).method);
+  if (method != Method::none) return method;
+  const Choice own = parse_choice(model::label_value(item.labels, kBackupLabel)).value_or(Choice());
+  return own.command.empty() ? own.method : Method::pause;
+}
+
+}  // namespace
+
+std::string Item::key() const {
+  if (kind == Kind::local) return name + "@" + node.str();
+  if (kind == Kind::cluster || !driver) return name;
+  // Two shares may have one name. The options may hold a password, so only their hash is shown.
+  std::string text = model::volume_driver_name(driver->name);
+  for (const auto& [option, value] : driver->options) text += "\n" + option + "=" + value;
+  return fmt::format("{}#{:016x}", name, model::record_id({}, text).bits.low);
+}
+
+std::string Item::title() const {
+  return (model::names_a_bind(name) ? "folder " : "volume ") + name +
+         (kind == Kind::local ? " of " + hostname : "");
+}
+
+std::vector<std::string> Item::services() const {
+  std::vector<std::string> names;
+  for (const ServiceMount& mount : mounts) names.push_back(mount.service);
+  return names;
+}
+
+std::vector<Holding> holdings(const store::View& view) {
+  Holdings all;
+  view.each<VolumeRecord>([&](const store::Row<VolumeRecord>& row) {
+    const auto is_skeps = [](const ServiceMount& one) {
+      return model::is_system_name(one.service);
+    };
+    if (row->mounts.empty() || !std::ranges::all_of(row->mounts, is_skeps))
+      add_row(view, all, *row);
+  });
+  view.each_service([&](const store::Row<model::Service>& service) {
+    if (!model::is_system_name(service->name)) add_declared(view, all, *service);
+  });
+  view.each<model::ClusterVolume>([&](const store::Row<model::ClusterVolume>& volume) {
+    const Item item{.name = volume->spec.name,
+                    .kind = Item::Kind::cluster,
+                    .labels = model::data_labels_in(volume->spec.labels)};
+    add_item(view, all, item).is_confirmed = true;
+  });
+  std::vector<Holding> list;
+  for (auto& one : all) {
+    one.second.item.method = method_of(one.second.item);
+    list.push_back(std::move(one.second));
+  }
+  return list;
+}
+
+bool is_still_mounted(const store::View& view, const ServiceMount& mount) {
+  const store::Row<model::Service> service = view.service_by_name(mount.service);
+  if (!service) return false;
+  const store::Row<model::ServiceSpec> spec = view.spec_of(*service);
+  if (!mount.source.empty()) return store::mount_in(*spec, mount) != nullptr;
+  return model::keeps_anonymous_volumes(spec->labels) &&
+         (mount.target.empty() || store::mount_in(*spec, mount));
+}
+
+}  // namespace skep::backup

@@ -1,0 +1,60 @@
+// The *items* of a cluster: each body of data that a backup could save, once.
+//
+// They come from the managers' record of volumes, and from nothing that a node reports. A local
+// volume is one item on each node that has it. A share is one item, however many nodes have mounted
+// it. Pure; any thread.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "features/backup/rules/label.hpp"
+
+namespace skep::store {
+class View;
+}
+
+namespace skep::backup {
+
+// A replica whose next task would look for its data in the item.
+struct Holder {
+  std::string service;
+  uint64_t slot = 0;
+  std::string claimed{};  // VolumeClaim::volume; empty if the volume is named after its node
+  bool operator==(const Holder&) const = default;
+};
+
+struct Item {
+  enum class Kind : uint8_t { local, shared, cluster };
+  std::string name;  // for a bind, which is local, its path
+  Kind kind = Kind::local;
+  model::NodeId node{};  // of a local item
+  std::string hostname{};
+  Method method = Method::none;                       // the strongest that a label asks for
+  std::optional<model::VolumeDriverConfig> driver{};  // may have passwords
+  model::Labels labels{};                             // the volume's own, about data
+  bool reported_shared = false;
+  std::vector<model::ServiceMount> mounts{};  // with their present labels
+  std::vector<Holder> holders{};
+
+  // Names the same data in every backup of a cluster, as long as it stays where it is.
+  std::string key() const;
+  // "volume data of node2", "folder /srv/app of node1".
+  std::string title() const;
+  std::vector<std::string> services() const;
+  bool is_saved() const { return method > Method::off; }
+};
+
+// An item, and what the record says of it now.
+struct Holding {
+  Item item;
+  std::vector<model::NodeId> nodes{};  // whose rows it has
+  bool is_lost = false;                // see store::is_lost(); only a local item can be
+  bool is_confirmed = false;  // a task has started with it, or an administrator has made it
+};
+
+// Lists the items by key. Reads all records, claims, services and cluster volumes.
+std::vector<Holding> holdings(const store::View& view);
+
+// Whether the service of `mount` exists, and its next task would mount the same source.
+bool is_still_mounted(const store::View& view, const model::ServiceMount& mount);
+
+}  // namespace skep::backup

@@ -1,0 +1,126 @@
+// Turns the outcomes of a run into a manifest, moment by moment.
+// SPDX-License-Identifier: Apache-2.0
+#include "features/backup/rules/manifest.hpp"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+
+#include "core/base/text.hpp"
+#include "core/base/time_text.hpp"
+#include "core/rules/mounts.hpp"
+
+namespace skep::backup {
+namespace {
+
+// The item's copy in `previous`. After a move it has another key, but the same replicas.
+const Entry* previous_entry(const Manifest& previous, const Item& item) {
+  const Entry* moved = nullptr;
+  for (const Entry& one : previous.entries) {
+    if (one.item.name != item.name) continue;
+    if (one.item.key() == item.key()) return &one;
+    if (std::ranges::find_first_of(one.item.holders, item.holders) != one.item.holders.end() ||
+        (item.kind == Item::Kind::shared && one.item.kind == item.kind))
+      moved = &one;
+  }
+  return moved;
+}
+
+// Returns the step's new copy, or nullopt if there is nothing to save, or why it has failed.
+Result<std::optional<Copy>> judge(const Step& step, const Outcomes& outcomes, const Entry* before) {
+  const auto found = outcomes.find(step.item.key());
+  if (found == outcomes.end())
+    return fail(ErrorKind::unavailable, step.obstacle.empty() ? "it wasn't read" : step.obstacle);
+  const Outcome& outcome = found->second;
+  const Item& item = step.item;
+  switch (outcome.kind) {
+    case Outcome::Kind::failed:
+      return fail(ErrorKind::unavailable, outcome.why);
+    case Outcome::Kind::no_data:
+      if (!before) return std::nullopt;
+      [[fallthrough]];
+    case Outcome::Kind::absent:
+      if (step.may_be_absent) return std::nullopt;
+      return fail(ErrorKind::not_found,
+                  fmt::format("its node no longer has it; restore it, or give it up with `skep "
+                              "volume forget {}`",
+                              item.name + (item.hostname.empty() ? "" : "@" + item.hostname)));
+    case Outcome::Kind::saved:
+      break;
+  }
+  Copy copy = outcome.copy;
+  if (!copy.dumped_at && step.has_old_dump && before) copy.dumped_at = before->copy.dumped_at;
+  if (step.needs_dump && !copy.dumped_at) {
+    return fail(ErrorKind::precondition,
+                "its command has never run, and its service has no task; start one, or label it "
+                "skep.backup=pause");
+  }
+  return copy;
+}
+
+void add_moment(const Moment& moment, const Outcomes& outcomes, const Manifest& previous,
+                Manifest& manifest) {
+  // New files of a database don't fit its old log, so a moment's old copies stay together.
+  const bool stays_old = std::ranges::any_of(moment.steps, [&](const Step& step) {
+    const Entry* before = previous_entry(previous, step.item);
+    return before && !judge(step, outcomes, before);
+  });
+  for (const Step& step : moment.steps) {
+    const Entry* before = previous_entry(previous, step.item);
+    const Result<std::optional<Copy>> copy = judge(step, outcomes, before);
+    if (!copy) manifest.failures.push_back({step.item.title(), copy.error().message});
+    if (before && (stays_old || !copy)) {
+      if (copy && *copy)
+        manifest.failures.push_back({step.item.title(), "it belongs with a volume that failed"});
+      manifest.entries.push_back({step.item, before->copy});
+    } else if (copy && *copy) {
+      manifest.entries.push_back({step.item, **copy});
+      if (step.has_old_dump && step.commands.empty() && (*copy)->dumped_at) {
+        manifest.notes.push_back(fmt::format("no task has {}, so its dump is from {}",
+                                             step.item.title(), second_text((*copy)->dumped_at)));
+      }
+    }
+  }
+}
+
+}  // namespace
+
+bool needs_previous(const SavePlan& plan, const Outcomes& outcomes) {
+  const auto is_unusual = [&](const Step& step) {
+    const auto found = outcomes.find(step.item.key());
+    return step.has_old_dump || found == outcomes.end() ||
+           found->second.kind != Outcome::Kind::saved;
+  };
+  return std::ranges::any_of(
+      plan.moments, [&](const Moment& one) { return std::ranges::any_of(one.steps, is_unusual); });
+}
+
+Manifest make_manifest(const SavePlan& plan, const Outcomes& outcomes, const Manifest& previous) {
+  Manifest manifest{.version = kManifestVersion};
+  for (const Moment& moment : plan.moments) add_moment(moment, outcomes, previous, manifest);
+  return manifest;
+}
+
+Status validate(const Manifest& manifest) {
+  if (manifest.version > kManifestVersion)
+    return fail(ErrorKind::precondition, "it needs a newer version of skep");
+  const auto is_whole = [](const Entry& one) {
+    return model::validate_data_name(one.item.name) && !one.copy.snapshot.empty() &&
+           model::is_alphanumeric(one.copy.snapshot) && one.copy.file.starts_with('/') &&
+           (one.item.kind == Item::Kind::local) == static_cast<bool>(one.item.node);
+  };
+  if (manifest.version == kManifestVersion && std::ranges::all_of(manifest.entries, is_whole))
+    return {};
+  return fail(ErrorKind::invalid, "its manifest is damaged");
+}
+
+std::string uncovered_text(const std::string& name) {
+  return "Not saved: " + name +
+         ". Give its service the label skep.backup=pause, or skep.backup=off.";
+}
+
+std::string second_text(model::WallTime time) {
+  return model::replace_all(model::time_text(time).substr(0, 19), "T", " ") + " UTC";
+}
+
+}  // namespace skep::backup

@@ -1,0 +1,41 @@
+// The part of a restore's plan that isn't about volumes: services' specs, what they refer to, and the
+// cluster's settings. Pure; any thread.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "features/backup/rules/substitutes.hpp"
+
+namespace skep::backup {
+
+class RestoreObjects {
+ public:
+  // The references must outlive this object.
+  RestoreObjects(const Restore& restore, const Substitutes& substitutes, RestorePlan& plan)
+      : restore_(restore), substitutes_(substitutes), plan_(plan) {}
+
+  // Whether the wish includes the object with this name and these labels.
+  bool is_wanted(const std::string& name, const model::Labels& labels) const;
+  // Adds the cluster's settings, the nodes' labels, the users and the features' state.
+  void add_settings();
+  // The spec with which `service` is restored. Its constraints name the substitutes.
+  model::ServiceSpec spec_for(const model::Service& service);
+  // Whether `node`, with the labels that the plan gives it, meets the constraints of `spec`.
+  bool fits(const model::Node& node, const model::ServiceSpec& spec) const;
+  void add_service(model::ServiceSpec spec);
+  // Adds the networks, configs, secrets and images that are wanted, or that the services use. Then
+  // tries all writes, and leaves out those that fail.
+  void finish(model::IdSource& ids);
+
+ private:
+  void rewrite_constraint(const std::string& service, std::string& text);
+  template <class Object>
+  void add_missing(std::vector<decltype(Object::spec)>& specs);
+  void add_images();
+
+  const Restore& restore_;
+  const Substitutes& substitutes_;
+  RestorePlan& plan_;
+  std::set<std::string> used_;  // the ids and digests of what the restored services refer to
+};
+
+}  // namespace skep::backup

@@ -1,0 +1,592 @@
+// Plans the data of a restore in three passes. Each wanted entry gets a target. Replicas that wait
+// for a lost node follow their volumes. Then each service is added if all its data is in place.
+// SPDX-License-Identifier: Apache-2.0
+#include "features/backup/rules/restore_plan.hpp"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+
+#include "core/base/text.hpp"
+#include "core/orchestrator/restart.hpp"
+#include "core/requests/stack_requests.hpp"
+#include "core/rules/modes.hpp"
+#include "core/rules/mounts.hpp"
+#include "core/scheduler/groups.hpp"
+#include "core/store/volume_records.hpp"
+#include "core/store/volumes.hpp"
+#include "features/backup/rules/restore_objects.hpp"
+
+namespace skep::backup {
+namespace {
+
+using model::ServiceMount;
+using model::VolumeClaim;
+using NodeRow = store::Row<model::Node>;
+
+model::VolumeClaimId id_of_claim(const std::string& service, uint64_t slot,
+                                 const std::string& volume) {
+  return model::claim_id({.service_name = service, .slot = slot}, volume);
+}
+
+// The name under which a task with `spec` mounts `mount` on `node`. "" if no task can.
+std::string name_on(const ServiceMount& mount, const model::ServiceSpec& spec,
+                    model::ServiceId service, const model::Node& node) {
+  model::Task task{
+      .service = service, .service_name = spec.name, .slot = mount.slot, .node = node.id};
+  if (model::is_global(spec.mode)) task.slot = node.id;
+  if (model::is_named_by_task(mount.source, task, spec)) return "";
+  const std::string name = model::mount_text(mount.source, task, spec, &node);
+  return model::names_a_bind(name) ? model::clean_path(name) : name;
+}
+
+// Whether the slot of `claim` still mounts its volume. That of a removed service may do so again.
+bool is_in_use(const store::View& view, const VolumeClaim& claim) {
+  const store::Row<model::Service> service = view.service_by_name(claim.service);
+  if (!service) return true;
+  const model::Task task = orchestrator::make_task(*service, claim.slot, {}, {});
+  return std::ranges::count(store::slot_volumes(view, task), claim.volume) > 0;
+}
+
+class RestorePlanner {
+ public:
+  RestorePlanner(const Restore& restore, const Substitutes& substitutes)
+      : saved_(restore.saved),
+        view_(restore.view),
+        entries_(restore.manifest.entries),
+        wish_(restore.wish),
+        substitutes_(substitutes),
+        objects_(restore, substitutes, plan_) {}
+
+  Result<RestorePlan> run(model::IdSource& ids) {
+    if (!wish_.stack.empty() && requests::read_stack(saved_, wish_.stack).services.empty())
+      return fail(ErrorKind::not_found, "no backup has a stack " + wish_.stack);
+    std::vector<size_t> wanted;
+    for (size_t index = 0; index < entries_.size(); ++index) {
+      if (is_wanted(entries_[index].item)) wanted.push_back(index);
+    }
+    if (!wish_.volume.empty() && wanted.empty())
+      return fail(ErrorKind::not_found, "no backup has a volume " + wish_.volume);
+    if (!wish_.as.empty()) return copy_as(wanted);
+    substitutes_.remember(plan_);
+    // The cluster that made the backup may have removed a user or a label on purpose since.
+    if (wish_.is_whole() && saved_.cluster()->id != view_.cluster()->id) objects_.add_settings();
+    std::ranges::stable_sort(wanted, {}, [&](size_t index) { return rank(entries_[index].item); });
+    for (const size_t index : wanted) place(index);
+    for (const size_t index : wanted) follow_from_lost_node(index);
+    saved_.each_service([&](const store::Row<model::Service>& service) {
+      if (objects_.is_wanted(service->name, saved_.spec_of(*service)->labels))
+        add_service(*service);
+    });
+    add_targets();
+    objects_.finish(ids);
+    return std::move(plan_);
+  }
+
+ private:
+  bool is_wanted(const Item& item) const {
+    if (!wish_.volume.empty())
+      return wish_.volume == item.name || wish_.volume == item.name + "@" + item.hostname;
+    return wish_.is_whole() ||
+           std::ranges::count(item.mounts, wish_.stack, &ServiceMount::stack) > 0;
+  }
+
+  bool is_filled(size_t index) const {
+    return targets_.contains(index) && std::ranges::count(wish_.failed, index) == 0;
+  }
+
+  // The service of `mount`: this cluster's, or else the one that the backup has.
+  std::pair<store::Row<model::Service>, store::Row<model::ServiceSpec>> service_of(
+      const ServiceMount& mount) const {
+    for (const store::View* state : {&view_, &saved_}) {
+      if (const store::Row<model::Service> service = state->service_by_name(mount.service))
+        return {service, state->spec_of(*service)};
+    }
+    return {};
+  }
+
+  // --- targets
+
+  // Of two copies with one name, a node takes that which comes first: a replica's, its own, that of
+  // its namesake, and then the one that the user has chosen.
+  std::tuple<bool, bool, bool, bool> rank(const Item& item) const {
+    const NodeRow node = substitutes_.node_for(home_of(item));
+    const auto is_saved = [&](const Holder& one) {
+      return saved_.service_by_name(one.service) != nullptr;
+    };
+    return {std::ranges::none_of(item.holders, is_saved), !node || node->id != item.node,
+            !node || node->description.hostname != item.hostname,
+            !wish_.substitutes.contains(item.hostname)};
+  }
+
+  // The node on which the item's replicas look for it now. It may have been moved since the backup.
+  model::NodeId home_of(const Item& item) const {
+    for (const Holder& one : item.holders) {
+      const auto claim = view_.get(id_of_claim(one.service, one.slot, one.claimed));
+      if (claim && claim->node) return claim->node;
+    }
+    return item.node;
+  }
+
+  // A share is filled on a node that has mounted it, or that could get its options anyway.
+  NodeRow node_for_share(const Item& item) {
+    for (const store::View* state : {&view_, &saved_}) {
+      for (const auto& row : store::records_named(*state, item.name)) {
+        if (const NodeRow node = row->shared ? substitutes_.node_for(row->node) : nullptr)
+          return node;
+      }
+    }
+    const auto may_run = [&](const model::Node& node) {
+      return node.is_ready() && std::ranges::any_of(item.mounts, [&](const ServiceMount& mount) {
+               const auto spec = service_of(mount).second;
+               return spec && objects_.fits(node, *spec);
+             });
+    };
+    const NodeRow node = view_.first<model::Node>(may_run);
+    return node ? node : view_.first<model::Node>([](const model::Node& one) {
+      return one.manager && one.is_ready();
+    });
+  }
+
+  // A template may give the volume another name on `node`.
+  std::string name_for(const Item& item, const model::Node& node) const {
+    for (const ServiceMount& mount : item.mounts) {
+      const auto [service, spec] = service_of(mount);
+      if (!spec || mount.source.empty() || !store::mount_in(*spec, mount)) continue;
+      // A leftover keeps its name, or it would pass for the data of the node's present replica.
+      const bool is_used = model::is_global(spec->mode) ||
+                           std::ranges::count(item.holders, mount.service, &Holder::service) > 0;
+      const std::string name = name_on(mount, *spec, service->id, node);
+      if (is_used && !name.empty() && item.kind == Item::Kind::local) return name;
+    }
+    return item.name;
+  }
+
+  Target target_on(size_t index, const model::Node& node) const {
+    const auto& [item, copy] = entries_[index];
+    Target target{.entry = index,
+                  .name = name_for(item, node),
+                  .node = node.id,
+                  .hostname = node.description.hostname,
+                  .driver = item.driver.value_or(model::VolumeDriverConfig()),
+                  .labels = item.labels,
+                  .must_exist = !item.driver && (item.reported_shared || copy.has_settings),
+                  .is_file = copy.is_file && model::names_a_bind(item.name)};
+    if (!item.driver && !copy.size_option.empty()) target.driver.options["size"] = copy.size_option;
+    target.labels.insert(copy.volume_labels.begin(), copy.volume_labels.end());
+    return target;
+  }
+
+  // Only a service's spec, which an administrator must have deployed, can name a node's own folder.
+  bool is_bound_by_a_service(const Item& item) const {
+    return std::ranges::any_of(item.mounts, [&](const ServiceMount& mount) {
+      const auto spec = service_of(mount).second;
+      const model::Mount* bind = spec ? store::mount_in(*spec, mount) : nullptr;
+      return bind && model::is_data_bind(*bind);
+    });
+  }
+
+  // Gives the entry a target, or says why it has none.
+  void place(size_t index) {
+    const Item& item = entries_[index].item;
+    if (!tried_.insert(index).second) return;
+    const auto leave_out = [&](const std::string& why) {
+      plan_.leave_out(item.title() + ": " + why);
+    };
+    // skep doesn't create a cluster volume by itself: the storage may still have one of that name,
+    // which another cluster may be using.
+    const bool is_cluster_volume = store::volume_named(view_, item.name) != nullptr;
+    if (item.kind == Item::Kind::cluster && !is_cluster_volume)
+      return leave_out("create it with `skep volume create`, and repeat this command");
+    if (item.kind != Item::Kind::cluster && is_cluster_volume)
+      return leave_out("a cluster volume has its name now; choose another with --as");
+    if (is_cluster_volume) {
+      targets_[index] = {.entry = index, .name = item.name};
+      return;
+    }
+    if (model::names_a_bind(item.name) && !is_bound_by_a_service(item))
+      return leave_out("no service binds it; restore it into a volume with --volume and --as");
+    const bool is_share = item.kind == Item::Kind::shared;
+    const NodeRow node = is_share ? node_for_share(item) : substitutes_.node_for(home_of(item));
+    if (!node) return leave_out(is_share ? "no node is ready" : substitutes_.advice(home_of(item)));
+    Target target = target_on(index, *node);
+    if (!taken_.emplace(node->id, target.name).second) {
+      surplus_.insert(index);
+      return leave_out(fmt::format(
+          "{2} takes another copy; add a node, and restore with --volume {0}@{1} --substitute "
+          "{1}=NODE, or choose another name with --as",
+          item.name, item.hostname, target.hostname));
+    }
+    const std::string former = substitutes_.hostname(home_of(item));
+    if (!is_share && former != target.hostname)
+      plan_.note(target.hostname + " takes the place of " + former);
+    for (const Holder& one : item.holders) {
+      const auto claim = view_.get(id_of_claim(one.service, one.slot, one.claimed));
+      if (claim && claim->node && claim->node != home_of(item)) {
+        leave_out(fmt::format(
+            "replica {}.{} shared it, and now has its own on {}; fill that with --volume and --as",
+            one.service, one.slot, claim->hostname));
+      }
+    }
+    if (target.name != item.name) plan_.note(item.title() + " gets the name " + target.name);
+    targets_[index] = std::move(target);
+  }
+
+  // A staging copy is a plain volume: the original's options would lead to the original's data.
+  Result<RestorePlan> copy_as(const std::vector<size_t>& wanted) {
+    const Item& item = entries_[wanted.front()].item;
+    if (wanted.size() > 1) {
+      return fail(ErrorKind::invalid,
+                  fmt::format("the backup has {} volumes of that name; choose one, as in --volume "
+                              "{}@{}",
+                              wanted.size(), item.name, item.hostname));
+    }
+    const std::vector<std::string> parts = model::split(wish_.as, '@');
+    SKEP_TRY(model::validate_volume_name(parts.size() > 2 ? wish_.as : parts[0]));
+    Target target{.entry = wanted.front(), .name = parts[0]};
+    if (!store::volume_named(view_, target.name)) {
+      const NodeRow node = parts.size() == 1
+                               ? substitutes_.node_for(home_of(item))
+                               : view_.first<model::Node>([&](const model::Node& one) {
+                                   return one.is_ready() && one.description.hostname == parts[1];
+                                 });
+      if (!node)
+        return fail(ErrorKind::invalid,
+                    "name a node that is ready for the copy, as in --as " + parts[0] + "@NODE");
+      target.node = node->id;
+      target.hostname = node->description.hostname;
+    }
+    plan_.targets.push_back(std::move(target));
+    return std::move(plan_);
+  }
+
+  // --- replicas that wait for a lost node
+
+  // The entry that has the data of a slot's `claim`.
+  std::optional<size_t> entry_of(const VolumeClaim& claim) const {
+    const Holder holder{claim.service, claim.slot, claim.volume};
+    std::optional<size_t> found;
+    for (size_t index = 0; index < entries_.size(); ++index) {
+      const Item& item = entries_[index].item;
+      if (std::ranges::count(item.holders, holder) > 0) return index;
+      if (item.name == claim.volume && item.node == claim.node) found = index;
+    }
+    return found;
+  }
+
+  // This cluster's claims on `lost` that must stay on one node with those of `item`: the other
+  // volumes of the same replicas, and those of their placement groups.
+  std::vector<VolumeClaim> companions(const Item& item, model::NodeId lost) const {
+    std::vector<VolumeClaim> rest, found;
+    view_.each<VolumeClaim>([&](const store::Row<VolumeClaim>& claim) {
+      if (claim->node == lost && is_in_use(view_, *claim)) rest.push_back(*claim);
+    });
+    const auto take = [&](const auto& belongs) {
+      const auto others = std::ranges::stable_partition(rest, std::not_fn(belongs));
+      found.insert(found.end(), others.begin(), others.end());
+      rest.erase(others.begin(), others.end());
+    };
+    take([&](const VolumeClaim& one) {
+      return one.volume == item.name ||
+             std::ranges::count(item.holders, Holder{one.service, one.slot, one.volume}) > 0;
+    });
+    for (size_t next = 0; next < found.size(); ++next) {
+      const VolumeClaim claim = found[next];
+      const store::Row<model::Service> service = view_.service_by_name(claim.service);
+      const scheduler::PlacementGroup group =
+          service ? scheduler::group_of(view_, *view_.spec_of(*service))
+                  : scheduler::PlacementGroup();
+      take([&](const VolumeClaim& one) {
+        return one.volume == claim.volume || group.members.contains(one.service) ||
+               (one.service == claim.service && one.slot == claim.slot);
+      });
+    }
+    return found;
+  }
+
+  void follow_from_lost_node(size_t index) {
+    const Item& item = entries_[index].item;
+    const model::NodeId lost = home_of(item);
+    if (!targets_.contains(index) || !lost || !store::is_silent(view_, lost)) return;
+    const NodeRow node = view_.node(targets_[index].node);
+    const std::vector<VolumeClaim> claims = companions(item, lost);
+    std::string obstacle;
+    bool is_whole = true;
+    for (const VolumeClaim& claim : claims) {
+      const store::Row<model::Service> service = view_.service_by_name(claim.service);
+      if (!service) continue;  // add_service() decides about one that the restore creates
+      if (!objects_.fits(*node, *view_.spec_of(*service)))
+        obstacle = fmt::format(
+            "service {} can't run on {}; change its constraints, or choose "
+            "another substitute",
+            claim.service, node->description.hostname);
+      if (!entry_of(claim) && !may_start_empty(view_, claim))
+        obstacle = "it is used together with " + claim.volume +
+                   ", which has no backup; to do without, add --allow-empty";
+    }
+    if (!obstacle.empty()) {
+      targets_.erase(index);
+      return plan_.leave_out(item.title() + ": " + obstacle);
+    }
+    for (const VolumeClaim& claim : claims) {
+      const std::optional<size_t> other = entry_of(claim);
+      if (other) place(*other);
+      is_whole &= !other || is_filled(*other);
+    }
+    if (!is_whole || claims.empty()) return;
+    for (const VolumeClaim& claim : claims)
+      add_claim(claim.service, claim.slot, claim.volume, *node);
+    if (view_.node(lost)) {
+      plan_.evictions.push_back(
+          {.volumes = {item.name}, .node = lost, .purpose = "a restore", .stops_users = true});
+    }
+  }
+
+  void add_claim(const std::string& service, uint64_t slot, const std::string& volume,
+                 const model::Node& node) {
+    const model::VolumeClaimId id = id_of_claim(service, slot, volume);
+    if (std::ranges::count(plan_.claims, id, &VolumeClaim::id) == 0)
+      plan_.claims.push_back({id, {}, service, slot, volume, node.id, node.description.hostname});
+  }
+
+  // --- services
+
+  // Whether the user does without the data of `claim`, which is one of the cluster `state`.
+  bool may_start_empty(const store::View& state, const VolumeClaim& claim) const {
+    const store::Row<model::Service> service = state.service_by_name(claim.service);
+    ServiceMount mount{claim.service, claim.slot, "", claim.volume};
+    if (const auto row = state.get(model::record_id(claim.node, claim.volume))) {
+      const auto own = std::ranges::find(row->mounts, claim.service, &ServiceMount::service);
+      if (own != row->mounts.end()) mount = *own;
+    }
+    mount.labels = store::labels_of(*state.spec_of(*service), mount);
+    return wish_.allow_empty || choice_of(mount, claim.volume).method == Method::off;
+  }
+
+  // Whether a replica of `spec` will start in the slot with this number.
+  bool has_slot(const model::Service& service, const model::ServiceSpec& spec,
+                uint64_t slot) const {
+    const auto* replicated = std::get_if<model::Replicated>(&spec.mode);
+    return !replicated || slot <= std::max<uint64_t>(replicated->replicas, 1) ||
+           std::ranges::any_of(saved_.tasks_of_slot(service.id, slot),
+                               [](const auto& task) { return task->wanted(); });
+  }
+
+  // Ties the service's replicas to the targets of the entry. Returns why it must not be created, or "".
+  std::string use_entry(const model::Service& service, const model::ServiceSpec& spec, size_t index,
+                        const ServiceMount& mount) {
+    const Item& item = entries_[index].item;
+    if (!mount.source.empty() && !store::mount_in(spec, mount)) return "";
+    const auto is_current = [&](const Holder& one) {
+      return one.service == spec.name && has_slot(service, spec, one.slot);
+    };
+    const bool is_global = model::is_global(spec.mode);
+    const bool is_held = std::ranges::any_of(item.holders, is_current);
+    const bool is_needed = is_held || item.kind != Item::Kind::local || item.reported_shared ||
+                           (is_global && !surplus_.contains(index));
+    if (!is_filled(index)) {
+      // A global service does without a node that it has lost, if it has its data on others.
+      const bool is_optional = is_global && !targets_.contains(index) && has_filled(spec.name);
+      if (!is_needed || is_optional || wish_.allow_empty) return "";
+      return item.title() + " isn't restored; to start without it, add --allow-empty";
+    }
+    const Target& target = targets_[index];
+    const NodeRow node = view_.node(target.node);
+    if (!node) return "";
+    // The restored service has a new id, which a template may put into the name.
+    const std::string name = name_on(mount, spec, model::ServiceId{{1, 1}}, *node);
+    if (is_needed && item.kind == Item::Kind::local && !name.empty() && name != target.name &&
+        !wish_.allow_empty) {
+      return fmt::format(
+          "it would mount another volume than {}, which has its data; create it with "
+          "that name in place of {}",
+          target.name, mount.source);
+    }
+    const auto suits = [&](const model::Node& one) { return objects_.fits(one, spec); };
+    if (is_held && !suits(*node) && view_.first<model::Node>(suits)) {
+      return fmt::format(
+          "its constraints rule out {}, which gets {}; change that node, or add "
+          "--substitute {}=NODE",
+          target.hostname, target.name, item.hostname);
+    }
+    for (const Holder& one : item.holders) {
+      if (one.service == spec.name)
+        add_claim(spec.name, one.slot, one.claimed.empty() ? target.name : one.claimed, *node);
+    }
+    return "";
+  }
+
+  bool has_filled(const std::string& service) const {
+    return std::ranges::any_of(targets_, [&](const auto& one) {
+      return is_filled(one.first) && std::ranges::count(entries_[one.first].item.mounts, service,
+                                                        &ServiceMount::service) > 0;
+    });
+  }
+
+  // The local data of the service that the backup's state knows, as claims. Those of a global service
+  // and of volumes that are named after their node have no id.
+  std::vector<VolumeClaim> saved_data(const model::Service& service) {
+    if (!claims_by_service_) {
+      claims_by_service_.emplace();
+      saved_.each<VolumeClaim>([&](const store::Row<VolumeClaim>& claim) {
+        if (is_in_use(saved_, *claim)) (*claims_by_service_)[claim->service].push_back(*claim);
+      });
+    }
+    std::vector<VolumeClaim> all = (*claims_by_service_)[service.name];
+    saved_.each_task_of_service(service.id, [&](const store::Row<model::Task>& task) {
+      if (!task->wanted() || !task->node) return;
+      const store::Row<model::ServiceSpec> spec = saved_.spec_of(*task);
+      for (const model::VolumeRecord& row : store::volumes_of(saved_, *task, *spec)) {
+        const auto stored = saved_.get(model::record_id(row.node, row.name));
+        const std::string& source = row.mounts[0].source;
+        if (!stored || stored->shared || stored->reported_shared ||
+            model::is_named_by_task(source, *task, *spec) ||
+            saved_.get(model::claim_id(*task, row.name)) ||
+            saved_.get(model::claim_id(*task, source)))
+          continue;
+        all.push_back({{}, {}, service.name, task->slot.number, row.name, row.node, row.hostname});
+      }
+    });
+    return all;
+  }
+
+  // Decides about data that has no backup. Returns why the service must not be created, or "".
+  std::string do_without(const model::Service& service, const model::ServiceSpec& spec,
+                         const VolumeClaim& data) {
+    if (entry_of(data) || !has_slot(service, spec, data.slot)) return "";
+    const store::Row<VolumeClaim> present = view_.get(data.id);
+    const model::NodeId home = present ? present->node : data.node;
+    const NodeRow node = substitutes_.node_for(home);
+    // A bind that ties no replica may be a folder for logs, or one that a program keeps in sync.
+    const bool is_loose_bind = !data.id && model::names_a_bind(data.volume);
+    if ((node && node->id == home) || is_loose_bind) {
+      if (!may_start_empty(saved_, data))
+        plan_.note(
+            fmt::format("{} has no backup, so service {} starts with what its node has "
+                        "there, if anything",
+                        data.volume, spec.name));
+    } else if (!may_start_empty(saved_, data)) {
+      return data.volume + " has no backup; to start without its data, add --allow-empty";
+    } else if (present && !node) {
+      return data.volume + ": " + substitutes_.advice(home);
+    }
+    if (data.id && node) add_claim(spec.name, data.slot, data.volume, *node);
+    return "";
+  }
+
+  // A cluster volume must exist before its service, whether or not it has a backup.
+  std::string missing_cluster_volume(const model::Service& service,
+                                     const model::ServiceSpec& spec) {
+    std::set<std::string> names;
+    for (const model::Mount& mount : spec.task.container.mounts) names.insert(mount.source);
+    saved_.each_task_of_service(service.id, [&](const store::Row<model::Task>& task) {
+      for (const model::TaskVolume& one : task->volumes) {
+        if (task->wanted()) names.insert(one.name);
+      }
+    });
+    for (const std::string& name : names) {
+      if (store::volume_named(saved_, name) && !store::volume_named(view_, name))
+        return "create the cluster volume " + name +
+               " with `skep volume create`, and repeat this command";
+    }
+    return "";
+  }
+
+  void add_service(const model::Service& service) {
+    if (view_.service_by_name(service.name))
+      return plan_.note("service " + service.name + " exists, and keeps its settings");
+    const model::ServiceSpec spec = objects_.spec_for(service);
+    const size_t claims_before = plan_.claims.size();
+    std::string obstacle = missing_cluster_volume(service, spec);
+    for (size_t index = 0; index < entries_.size(); ++index) {
+      for (const ServiceMount& mount : entries_[index].item.mounts) {
+        if (obstacle.empty() && mount.service == spec.name)
+          obstacle = use_entry(service, spec, index, mount);
+      }
+    }
+    for (const VolumeClaim& data : saved_data(service)) {
+      if (obstacle.empty()) obstacle = do_without(service, spec, data);
+    }
+    if (obstacle.empty()) return objects_.add_service(spec);
+    plan_.claims.resize(claims_before);
+    plan_.leave_out("service " + spec.name + ": " + obstacle);
+  }
+
+  // --- the result
+
+  void add_targets() {
+    for (auto& [index, target] : targets_) {
+      const Item& item = entries_[index].item;
+      for (const ServiceMount& mount : item.mounts) {
+        if (is_still_mounted(view_, mount)) target.services.push_back(mount.service);
+      }
+      for (const auto& row : store::records_named(view_, target.name)) {
+        const bool is_same = item.kind == Item::Kind::shared
+                                 ? row->shared
+                                 : item.reported_shared && row->reported_shared;
+        if (is_same && row->node != target.node && !store::is_silent(view_, row->node))
+          target.other_nodes.push_back(row->node);
+      }
+      if (is_filled(index) && target.node) add_record(item, target);
+      plan_.targets.push_back(target);
+    }
+    std::ranges::stable_sort(plan_.targets, {}, &Target::name);
+    for (auto one = plan_.targets.begin(); one != plan_.targets.end(); ++one) {
+      one->overlaps = std::any_of(plan_.targets.begin(), one, [&](const Target& earlier) {
+        return earlier.node == one->node
+                   ? one->name.starts_with(earlier.name + "/")
+                   : earlier.name == one->name && entries_[one->entry].item.reported_shared;
+      });
+    }
+  }
+
+  // The record gets the restored volume, so that later backups save it even if no task mounts it.
+  // That settles the row of a lost node.
+  void add_record(const Item& item, const Target& target) {
+    using Kind = model::VolumeNews::Kind;
+    plan_.records.push_back({Kind::restored,
+                             {.name = target.name,
+                              .node = target.node,
+                              .driver = item.driver,
+                              .labels = item.labels,
+                              .mounts = item.mounts}});
+    const model::NodeId home = home_of(item);
+    if (store::is_silent(view_, home) && view_.get(model::record_id(home, item.name)))
+      plan_.records.push_back({Kind::removed, {.name = item.name, .node = home}});
+  }
+
+  const store::View& saved_;
+  const store::View& view_;
+  const std::vector<Entry>& entries_;
+  const RestoreWish& wish_;
+  const Substitutes& substitutes_;
+  RestorePlan plan_;
+  RestoreObjects objects_;
+  std::map<size_t, Target> targets_;  // by entry
+  std::set<size_t> tried_;
+  std::set<size_t> surplus_;  // the entries whose node takes another copy of the same name
+  std::set<std::pair<model::NodeId, std::string>> taken_;
+  std::optional<std::map<std::string, std::vector<VolumeClaim>>> claims_by_service_;  // of saved_
+};
+
+}  // namespace
+
+void RestorePlan::note(const std::string& text) {
+  if (std::ranges::count(notes, text) == 0) notes.push_back(text);
+}
+
+void RestorePlan::leave_out(const std::string& text) {
+  if (std::ranges::count(left_out, text) == 0) left_out.push_back(text);
+}
+
+std::string Target::title() const {
+  return (model::names_a_bind(name) ? is_file ? "file " : "folder " : "volume ") + name +
+         (node ? " on " + hostname : "");
+}
+
+Result<RestorePlan> plan_restore(const Restore& restore, model::IdSource& ids) {
+  SKEP_TRY_ASSIGN(const Substitutes substitutes, Substitutes::choose(restore));
+  return RestorePlanner(restore, substitutes).run(ids);
+}
+
+}  // namespace skep::backup

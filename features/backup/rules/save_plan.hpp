@@ -1,0 +1,62 @@
+// Plans a backup: which items are read, where, by which method, and which of them form one moment.
+//
+// Every item that a label asks for has a step, even if it can't be read. Its step then says why, and
+// the backup is partial. So nothing is left out by being unreachable. Pure; any thread.
+//
+// The rules: docs/reference/cluster-backups.md
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "features/backup/rules/item.hpp"
+
+namespace skep::backup {
+
+// A command to run with the shell of a task's container.
+struct Command {
+  model::TaskId task;
+  std::string text;
+  auto operator<=>(const Command&) const = default;
+};
+
+// The reading of one item.
+struct Step {
+  Item item;
+  model::NodeId reader{};  // the node to read it on; none for a cluster volume, whose lease chooses
+  std::vector<Command> commands{};  // must succeed first
+  std::string obstacle{};           // why it can't be saved now, with a way out; empty: none
+  bool may_clear = false;           // the obstacle is a task that may be about to start
+  bool may_be_absent = false;       // no task has started with it, so it need not exist
+  bool is_lost = false;             // by the record, which a successful read corrects
+  // A share that no task mounts. It is mounted under another name for the copy, because a node may
+  // have anything under its own.
+  bool is_mounted_anew = false;
+  // A label asks for a command, but no replica has the item any more, so its dump is an old one.
+  bool has_old_dump = false;
+  bool needs_dump = false;  // it is the data of a service that is scaled to 0, and not a leftover
+};
+
+// Items that are read as they were at one time, such as a database's files and its log.
+struct Moment {
+  std::vector<Step> steps;
+  std::vector<std::string> services{};  // those that are paused or stopped for it
+};
+
+struct SavePlan {
+  std::vector<Moment> moments;
+  std::vector<std::string> uncovered{};  // see uncovered()
+};
+
+// Reads what holdings() reads, and all tasks.
+SavePlan plan_backup(const store::View& view);
+
+// Whether a service uses the item, and no label says whether to save it.
+bool is_uncovered(const store::View& view, const Holding& holding);
+
+// Names the data that isn't saved although no label says `off`. While backups are off, that is all
+// for which a label asks.
+std::vector<std::string> uncovered(const store::View& view, const std::vector<Holding>& all);
+
+// Says what an unfinished restore means, and how to end it. `options` select its backup and volumes.
+std::string unfinished_restore_advice(const std::string& options);
+
+}  // namespace skep::backup

@@ -1,0 +1,151 @@
+"""The staging copy that keeps a pause short, and what may go wrong while a node is read.
+
+The service `db` is on node 2, and has the volume `data`. The last test leaves that node a small disk.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+import hashlib
+import os
+import re
+import subprocess
+import sys
+import time
+
+import pytest
+
+import registry
+from backups import (Repository, archiver_hook, back_up, between_passes, clear, labelled_volume, listed, problems, stalled_upload,
+                     start_service)
+from harness import TREE, containing, eventually, needs, node1, node2
+from volume_files import described, ends, fill, path_of, users_become
+
+pytestmark = [pytest.mark.cluster(2), pytest.mark.endurance, needs("restic")]
+DOUBT_S = 3  # the second pass copies a file that is younger than this, whether or not it has changed
+
+
+@pytest.fixture
+def repository(tmp_path):
+    yield Repository(tmp_path / "repository").init()
+    clear()
+
+
+def start_db():
+    """Returns the folder of its volume."""
+    start_service("db", f"--label skep.backup=pause --constraint node.hostname=={node2} --mount source=data,target=/data")
+    return path_of("data", 2)
+
+
+def staging_copies_go():
+    """A staging copy has no name, and ends with its process."""
+    eventually(lambda: node2.pids("process:skep-archive"), [])
+
+
+def test_a_run_and_a_metric_say_how_long_each_service_was_paused(repository):
+    def metric():
+        found = re.findall(r'^skep_backup_pause_seconds{.*service="(\w+)".*} (\S+)$', node1.api.text("/metrics"), re.M)
+        return {service: float(value) for service, value in found}
+
+    start_db()
+    start_service("web", "--label skep.backup=live --mount source=pages,target=/pages")
+    began = time.monotonic()
+    with archiver_hook(node2, "mapped", "sleep 1"):
+        output = node1.skep("backup run", stderr=subprocess.STDOUT)
+    (service, seconds), = re.findall(r"^Service (\w+) was paused for ([\d.]+) s\.$", output, re.M)
+    assert service == "db" and 1 <= float(seconds) < time.monotonic() - began
+    eventually(metric, {"db": pytest.approx(float(seconds), abs=0.01)})
+
+
+def test_what_changes_between_the_two_passes_arrives_intact(repository):
+    root = start_db()
+    fill(root)
+    for name in "renamed", "removed", "replaced", "rewritten", "grown", "shrunk", "linked", "marked", "untouched":
+        (root / name).write_bytes(os.urandom(150_000))
+    filled_at = time.time()
+    eventually(lambda: time.time() > filled_at + DOUBT_S)
+    with between_passes(node2) as client:
+        users_become("data", 2, ["paused"])
+        (root / ("d" * 200)).rename(root / "folder")
+        (root / "renamed").rename(root / "folder/new name")
+        for name in "removed", "replaced", "plain":  # the last has a second name
+            (root / name).unlink()
+        (root / "replaced").write_bytes(os.urandom(150_000))  # it may get a removed file's inode
+        about = (root / "rewritten").stat()
+        for name, offset in ("rewritten", 70_000), ("grown", 400_000), ("holes", 2 << 20):
+            with open(root / name, "r+b") as file:
+                os.pwrite(file.fileno(), b"changed", offset)
+        os.utime(root / "rewritten", ns=(about.st_atime_ns, about.st_mtime_ns))
+        os.truncate(root / "shrunk", 1000)
+        os.link(root / "linked", root / "folder/link")
+        os.setxattr(root / "marked", "user.late", b"yes")
+        wanted = described(root)
+    ends(client, 0, "Service db was paused")
+    staging_copies_go()
+    node1.skep("backup restore --volume data --as copy")
+    assert described(path_of("copy", 2)) ^ wanted == set(), "what the backup missed"
+
+
+def test_junk_from_a_node_costs_only_the_new_copy_of_its_volume(repository, tmp_path):
+    (start_db() / "file").write_text("good")
+    labelled_volume("other", node1)
+    back_up()
+    before, junk = repository.saved(), tmp_path / "junk"
+    for stream in os.urandom(100_000), bytes(10_240), registry.tar(("a", {}), ("b", {}))[:1024], registry.tar(("../file", {})):
+        junk.write_bytes(stream)
+        with archiver_hook(node2, "capture", f"exec {sys.executable} {TREE}/tests/support/fakes/junk_archive.py {junk}"):
+            node1.skep("backup run", fails=f"no new copy of volume data of {node2}: what its node sent couldn't be restored")
+        users_become("data", 2, ["running"])
+    now = repository.saved()
+    assert now["data"] == before["data"] and now["other"] != before["other"]
+    assert repository.texts("data") == ["good"]
+
+
+def test_a_killed_daemon_leaves_no_container_paused_and_no_staging_copy(repository):
+    (start_db() / "file").write_bytes(os.urandom(32 << 20))
+    container = node2.container("db")
+    with between_passes(node2) as client:
+        users_become("data", 2, ["paused"])
+        node2.playground("kill")
+    ends(client, 1, "is partial; it has no new copy of volume data")
+    staging_copies_go()
+    node2.playground("start")
+    users_become("data", 2, ["running"])
+    assert eventually(lambda: node1.exec("db.1", "hostname")) == container[:12]
+    with stalled_upload("data") as client:
+        assert node2.pids("process:skep-archive")
+        node1.restart()
+        staging_copies_go()
+    ends(client, 1)
+    eventually(lambda: node1.get("/skep/v1/backups")["Failure"], containing("manager stopped"))
+    assert eventually(lambda: node1.exec("db.1", "hostname")) == container[:12]
+    back_up()
+
+
+def test_a_repository_that_vanishes_is_one_sentence_and_keeps_its_backups(repository, tmp_path):
+    start_db()
+    good = back_up()
+    with between_passes(node2) as client:
+        eventually(lambda: node1.pids("process:restic"), [])  # one that has found the repository retries for a minute
+        repository.path.rename(tmp_path / "away")
+    ends(client, 1, r"\A.*finds no repository.*\n\Z")
+    users_become("data", 2, ["running"])
+    staging_copies_go()
+    assert (problems(), repository.path.exists()) == (["the last backup failed"], False)
+    (tmp_path / "away").rename(repository.path)
+    again = back_up()
+    assert (listed("ID"), problems()) == ([good, again], [])
+
+
+def test_a_node_without_room_says_so_and_pauses_for_the_upload(repository):
+    def warnings(command):
+        return re.findall("^WARNING: .*", node1.skep(command, stderr=subprocess.STDOUT), re.M)
+
+    node2.use_small_disk("80m")
+    start_db()
+    digest = node1.exec("db.1", "dd if=/dev/urandom of=/data/file bs=1M count=40; md5sum /data/file").split()[0]
+    title = f"volume data of {node2}"
+    assert warnings("backup volumes") == [containing(f"may pause db for the whole upload: the staging copy of {title} needs")]
+    assert warnings("backup run") == [containing(f"no room for a staging copy of {title}, so its users wait for the whole upload")]
+    assert problems() == [f"a backup pauses the users of {title} for the whole upload"]
+    assert [hashlib.md5(repository.files(entry)["file"]).hexdigest() for entry in repository.entries()] == [digest]
+    node1.exec("db.1", "echo little >/data/file")
+    assert warnings("backup volumes") == warnings("backup run") == problems() == []

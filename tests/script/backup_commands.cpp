@@ -1,0 +1,229 @@
+// The commands of transcripts about the record of volumes, backups and restores. They run on
+// tests/sim/data/machines.hpp, where each task that starts writes the next token into its volumes.
+//
+//   nodes N                           must come first
+//   deploy NAME KEY=VALUE...          creates or replaces a service, which is its own stack. Keys: a
+//                                     kind of mount with the volume's name, replicas (or `global`),
+//                                     constraint, restart, and any label that begins with "skep."
+//   scale NAME N | remove NAME        as an administrator would
+//   fail NAME                         its tasks fail
+//   drain N | activate N | lose N     changes a node; also `regain N`, `destroy N`, `rename N NAME`
+//   label N KEY=VALUE                 sets a node's only label
+//   move VOLUME FROM TO               as `skep volume move`; `rm VOLUME N` as `volume rm` or `forget`
+//   delete VOLUME N                   the volume is removed on its node, behind the managers' back
+//   new-cluster N PREFIX              all machines are lost
+//   record | disks | plan | status    show the rows, the true data, the moments, the problems
+//   backup [VOLUME]                   the reading of VOLUME fails
+//   restore KEY=VALUE...              from the last backup. Keys: stack, volume, as, substitute
+//                                     (OLD:NEW), allow-empty, fails (a volume that can't be filled)
+//
+// A command that changes something answers with the tasks that have started, and what they found.
+// SPDX-License-Identifier: Apache-2.0
+#include <fmt/core.h>
+
+#include "core/base/text.hpp"
+#include "core/status/status.hpp"
+#include "core/store/volume_records.hpp"
+#include "features/backup/rules/state.hpp"
+#include "tests/script/transcript.hpp"
+#include "tests/sim/data/machines.hpp"
+
+namespace skep::script {
+namespace {
+
+using Words = std::vector<std::string>;
+
+std::string tokens_text(const sim::Tokens& tokens) {
+  std::string text;
+  for (const uint64_t token : tokens) model::append_item(text, " ", std::to_string(token));
+  return "[" + text + "]";
+}
+
+std::pair<std::string, std::string> key_and_value(const std::string& word) {
+  const size_t sign = word.find('=');
+  return {word.substr(0, sign), sign == word.npos ? "" : word.substr(sign + 1)};
+}
+
+class BackupScript {
+ public:
+  std::string run(const std::string& command) {
+    const Words words = model::split(command, ' ');
+    if (words[0] == "nodes") return begin(std::stoul(words.at(1)));
+    if (!machines_) return "error: `nodes N` comes first\n";
+    if (const Status done = act(words); !done) say("error: " + done.error().message);
+    machines_->settle();
+    return std::exchange(output_, "");
+  }
+
+ private:
+  test::World& world() { return machines_->world(); }
+  const store::View& view() const { return machines_->view(); }
+  void say(const std::string& line) { output_ += line + "\n"; }
+  std::string text_of(const sim::Place& place) const {
+    const store::Row<model::Node> node = view().node(place.node);
+    return place.name + (node ? "@" + node->description.hostname : "");
+  }
+
+  std::string begin(size_t nodes) {
+    machines_.emplace(nodes);
+    machines_->on_mount = [this](const model::Task& task, const model::Mount&,
+                                 const sim::Place& place) {
+      say(fmt::format("{}{} starts with {} {}", task.service_name,
+                      task.slot.node ? "" : "." + task.slot.str(), text_of(place),
+                      tokens_text(machines_->disks[place])));
+    };
+    const model::Backups on{.location = "/backups", .keep = "last=1"};
+    return test::message_of(world().ask(model::apply_feature_request, backup::request_for(on),
+                                        world().ids(), world().now()));
+  }
+
+  Status act(const Words& words) {
+    const std::string& verb = words[0];
+    const auto index = [&](size_t at) { return std::stoul(words.at(at)) - 1; };
+    const auto place = [&] { return sim::Place{world().node(index(2)), words[1]}; };
+    const auto service = [&] { return view().service_by_name(words.at(1))->id; };
+    if (verb == "deploy") return deploy(words);
+    if (verb == "scale") return world().scale(service(), index(2) + 1);
+    if (verb == "remove") return world().remove(service());
+    if (verb == "drain") return world().set_availability(index(1), model::NodeAvailability::drain);
+    if (verb == "activate")
+      return world().set_availability(index(1), model::NodeAvailability::active);
+    if (verb == "label") return world().set_labels(index(1), {key_and_value(words.at(2))});
+    if (verb == "destroy")
+      return world().ask(requests::remove_node, world().node(index(1)), /*force=*/true,
+                         world().now());
+    if (verb == "move") return machines_->move(place(), world().node(index(3))).map([](auto) {});
+    if (verb == "rm") return machines_->remove(place(), /*keeps_files=*/false);
+    if (verb == "restore") return restore(words);
+    const std::map<std::string, std::function<void()>> others = {
+        {"fail", [&] { fail_tasks(service()); }},
+        {"lose", [&] { world().lose(index(1)); }},
+        {"regain", [&] { machines_->regain(index(1)); }},
+        {"rename", [&] { machines_->rename(index(1), words.at(2)); }},
+        {"delete", [&] { machines_->disks.erase(place()); }},
+        {"new-cluster", [&] { machines_->replace_cluster(index(1) + 1, words.at(2)); }},
+        {"backup", [&] { back_up(words.size() > 1 ? words[1] : ""); }},
+        {"record", [&] { show_record(); }},
+        {"disks", [&] { show_disks(); }},
+        {"plan", [&] { show_plan(); }},
+        {"status", [&] { show_status(); }}};
+    if (!others.contains(verb)) return fail(ErrorKind::invalid, "no such command");
+    others.at(verb)();
+    return {};
+  }
+
+  Status deploy(const Words& words) {
+    model::ServiceSpec spec = test::World::spec(words.at(1), 1);
+    spec.labels = {{model::kStackLabel, spec.name}};
+    for (size_t at = 2; at < words.size(); ++at) {
+      const auto [key, value] = key_and_value(words[at]);
+      if (key == "replicas") {
+        spec.mode =
+            value == "global" ? model::Mode(model::Global()) : model::Replicated{std::stoul(value)};
+      } else if (key == "constraint") {
+        const std::string id = "node.id==";
+        spec.task.placement.emplace().constraints = {
+            value.starts_with(id) ? id + world().node(std::stoul(value.substr(id.size())) - 1).str()
+                                  : value};
+      } else if (key == "restart") {
+        spec.task.restart.emplace().condition = model::RestartCondition::none;
+      } else if (key.starts_with("skep.")) {
+        spec.labels[key] = value;
+      } else {
+        spec.task.container.mounts.push_back(sim::mount_of_kind(key, value));
+      }
+    }
+    if (const auto old = view().service_by_name(spec.name)) return world().update(old->id, spec);
+    return world().add_service(spec).map([](auto) {});
+  }
+
+  void fail_tasks(model::ServiceId service) {
+    for (const auto& task : world().tasks(service)) {
+      if (!task->ended()) world().report(*task, model::TaskState::failed);
+    }
+  }
+
+  void back_up(const std::string& failing) {
+    const backup::Manifest& manifest =
+        machines_->back_up([&](const std::string& name) { return name == failing; }).manifest;
+    say(manifest.is_complete() ? "complete" : "partial");
+    for (const backup::Entry& one : manifest.entries)
+      say("has " + one.item.title() + " " + tokens_text(machines_->tokens_of(one)));
+    for (const backup::Failure& one : manifest.failures) say("lacks " + one.what + ": " + one.why);
+    for (const std::string& note : manifest.notes) say("note: " + note);
+  }
+
+  Status restore(const Words& words) {
+    backup::RestoreWish wish;
+    std::string failing;
+    for (size_t at = 1; at < words.size(); ++at) {
+      const auto [key, value] = key_and_value(words[at]);
+      if (key == "stack") wish.stack = value;
+      if (key == "volume") wish.volume = value;
+      if (key == "as") wish.as = value;
+      if (key == "fails") failing = value;
+      if (key == "allow-empty") wish.allow_empty = true;
+      if (key == "substitute")
+        wish.substitutes[model::split(value, ':')[0]] = model::split(value, ':').at(1);
+    }
+    SKEP_TRY_ASSIGN(const backup::RestorePlan plan,
+                    machines_->restore(machines_->backups.back(), wish,
+                                       [&](const std::string& name) { return name == failing; }));
+    for (const backup::Target& target : plan.targets) say("fills " + target.title());
+    for (const model::StackChange& stack : plan.stacks) say("creates " + stack.services[0].name);
+    for (const std::string& note : plan.notes) say("note: " + note);
+    for (const std::string& text : plan.left_out) say("left out: " + text);
+    return {};
+  }
+
+  void show_record() {
+    std::set<std::string> lines;
+    view().each<model::VolumeRecord>([&](const store::Row<model::VolumeRecord>& row) {
+      std::string line = row->name + "@" + row->hostname + (row->shared ? " shared" : " local");
+      if (row->state == model::VolumeRecord::State::expected) line += " expected";
+      if (store::is_lost(view(), *row)) line += " lost";
+      for (const model::ServiceMount& one : row->mounts)
+        line += fmt::format(" {}.{}", one.service, one.slot);
+      lines.insert(line);
+    });
+    for (const std::string& line : lines) say(line);
+  }
+
+  void show_disks() {
+    for (const auto& [place, tokens] : machines_->disks)
+      say(text_of(place) + " " + tokens_text(tokens));
+  }
+
+  void show_plan() {
+    for (const backup::Moment& moment : backup::plan_backup(view()).moments) {
+      std::string line;
+      for (const backup::Step& step : moment.steps) {
+        model::append_item(line, " + ", text_of({step.reader, step.item.name}));
+        line += " " + std::string(backup::kMethodNames[static_cast<size_t>(step.item.method)]);
+        if (step.is_mounted_anew) line += " mounted anew";
+        for (const backup::Command& command : step.commands) line += " after " + command.text;
+      }
+      say(line + (moment.services.empty() ? "" : ", holds " + model::join(moment.services, " ")));
+    }
+  }
+
+  void show_status() {
+    for (const status::Problem& one :
+         status::assess(view(), {world().now(), world().node(0)}).problems) {
+      if (status::check_name(one.check) == "backups") say(one.what + ": " + one.why);
+    }
+  }
+
+  std::optional<sim::Machines> machines_;
+  std::string output_;
+};
+
+}  // namespace
+}  // namespace skep::script
+
+int main(int argc, char** argv) {
+  return skep::script::run_transcripts(argc, argv, [] {
+    const auto script = std::make_shared<skep::script::BackupScript>();
+    return [script](const std::string& command) { return script->run(command); };
+  });
+}

@@ -1,0 +1,472 @@
+// skep_sim_data: random days of a cluster with data, checked against a model of what its user expects.
+//
+// The steps: deploy, scale, drain, move, rename, remove, crash, back up, lose a node, lose the cluster,
+// restore. Volumes are of every kind (machines.hpp). The model knows nothing of the record. It checks:
+//
+//   1. A backup that says complete has every token that was written, unless the user has given it up.
+//   2. A replica that is to stay with its data never starts without the tokens that it had. After a
+//      restore, those are the tokens that it had when the backup was made.
+//   3. A restore that leaves nothing out puts all tokens of the backup somewhere.
+// SPDX-License-Identifier: Apache-2.0
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <cinttypes>
+#include <csignal>
+#include <random>
+
+#include "core/base/text.hpp"
+#include "core/rules/local_volumes.hpp"
+#include "core/rules/modes.hpp"
+#include "core/store/volume_records.hpp"
+#include "core/store/volumes.hpp"
+#include "tests/sim/data/machines.hpp"
+#include "tests/sim/random.hpp"
+
+namespace skep::sim {
+namespace {
+
+constexpr int kSteps = 40;
+constexpr size_t kServicesMax = 3, kNodesMax = 6;
+constexpr const char* kKinds[] = {"named",  "anonymous", "by-slot", "by-node", "bind",
+                                  "device", "plugin",    "nfs",     "cloud"};
+
+// One mount of one replica.
+struct Use {
+  std::string service;
+  uint64_t slot = 0;
+  std::string target;
+  auto operator<=>(const Use&) const = default;
+};
+using Promises = std::map<Use, Tokens>;
+
+struct Counts {
+  uint64_t complete = 0, partial = 0, whole_restores = 0, other_restores = 0, starts = 0;
+};
+
+Tokens common(const Tokens& a, const Tokens& b) {
+  Tokens both;
+  std::ranges::set_intersection(a, b, std::inserter(both, both.end()));
+  return both;
+}
+
+class Day {
+ public:
+  Day(uint64_t seed, bool traces, Counts& counts)
+      : random_(seed), traces_(traces), counts_(counts) {
+    machines_.on_create = [this](const Place& place) { owed_.erase(place); };
+    machines_.on_mount = std::bind_front(&Day::check_start, this);
+    machines_.on_write = [this](const model::Task& task, const model::Mount& mount,
+                                const Place& place) {
+      const Tokens& tokens = machines_.disks[place];
+      owed_[place].insert(*tokens.rbegin());
+      const Use use{task.service_name, task.slot.number, mount.target};
+      if (!task.slot.node) promised_[last_writers_[place] = use] = tokens;
+    };
+  }
+
+  std::optional<std::string> run() {
+    using Step = void (Day::*)();
+    constexpr std::pair<int, Step> kWeights[] = {
+        {6, &Day::deploy},        {3, &Day::scale},        {3, &Day::drain},
+        {3, &Day::move},          {1, &Day::rename},       {2, &Day::remove_service},
+        {2, &Day::crash},         {8, &Day::back_up},      {3, &Day::toggle_node},
+        {1, &Day::destroy_node},  {2, &Day::give_up},      {1, &Day::delete_on_node},
+        {4, &Day::restore_stack}, {2, &Day::lose_cluster}, {1, &Day::elect}};
+    std::vector<Step> steps;
+    for (const auto& [weight, step] : kWeights) steps.insert(steps.end(), weight, step);
+    for (int done = 0; done < kSteps && !failure_; ++done) {
+      (this->*steps[random_.below(steps.size())])();
+      machines_.settle();
+    }
+    return failure_;
+  }
+
+ private:
+  test::World& world() { return machines_.world(); }
+  const store::View& view() const { return machines_.view(); }
+  void trace(const std::string& text) const {
+    if (traces_) fmt::print("{}\n", text);
+  }
+  void check(bool holds, const std::string& what) {
+    if (!holds && !failure_) failure_ = what;
+  }
+  std::string text_of(const Place& place) const {
+    const store::Row<model::Node> node = view().node(place.node);
+    return place.name + "@" +
+           (node         ? node->description.hostname
+            : place.node ? "(removed)"
+                         : "(share)");
+  }
+
+  // --- choices
+
+  store::Row<model::Service> some_service() {
+    return view().service_by_name(fmt::format("s{}", random_.below(kServicesMax)));
+  }
+  // The index of a node that is still in the cluster. The manager is the first.
+  size_t some_node() {
+    const size_t index = random_.below(world().nodes());
+    return machines_.node(index) ? index : 0;
+  }
+  std::optional<Place> some_place(const std::map<Place, Tokens>& among) {
+    if (among.empty()) return std::nullopt;
+    const Place& place =
+        std::next(among.begin(), static_cast<long>(random_.below(among.size())))->first;
+    return place.node ? std::optional(place) : std::nullopt;
+  }
+  Machines::Fails some_failures() {
+    const uint64_t per_mille = random_.per_mille(250) ? 300 : 0;
+    return [this, per_mille](const std::string&) { return random_.per_mille(per_mille); };
+  }
+  bool has_task_on(const Place& place) const {
+    bool found = false;
+    view().each_task_of_node(place.node, [&](const store::Row<model::Task>& task) {
+      found = found || (!task->ended() && place.name.starts_with(task->service_name));
+    });
+    return found;
+  }
+  bool is_mounted(const Place& place) const {
+    bool found = false;
+    view().each_task_of_node(place.node, [&](const store::Row<model::Task>& task) {
+      found = found || (!task->ended() && store::mounts_volume(view(), *task, place.name));
+    });
+    // A task from before a rename still has the old name.
+    return found || (place.name.find("by-node") != place.name.npos && has_task_on(place));
+  }
+
+  // --- the checks
+
+  void check_start(const model::Task& task, const model::Mount& mount, const Place& place) {
+    trace(
+        fmt::format("  {}.{} starts with {}", task.service_name, task.slot.number, text_of(place)));
+    const Use use{task.service_name, task.slot.number, mount.target};
+    const bool follows_restore = just_restored_.erase(use) > 0;
+    const bool is_pinned = model::volume_policy(*view().spec_of(task)) == model::VolumePolicy::pin;
+    // A volume that is named after its node is meant to be another one on each.
+    if (task.slot.node ||
+        (place.node && (!is_pinned || (mount.target == "/by-node" && !follows_restore))))
+      return;
+    ++counts_.starts;
+    check(
+        std::ranges::includes(machines_.disks[place], promised_[use]),
+        fmt::format("{}.{} starts without its data, on {}", use.service, use.slot, text_of(place)));
+  }
+
+  // The user knows that these tokens are no longer where they were.
+  void release(const Tokens& tokens) {
+    for (auto& one : promised_)
+      std::erase_if(one.second, [&](uint64_t token) { return tokens.contains(token); });
+  }
+
+  // --- the steps
+
+  void deploy() {
+    const std::string name = fmt::format("s{}", random_.below(kServicesMax));
+    if (view().service_by_name(name)) return;
+    if (!specs_.contains(name)) {
+      model::ServiceSpec& spec = specs_[name] = test::World::spec(name, random_.between(1, 3));
+      if (random_.per_mille(200)) spec.mode = model::Global();
+      spec.labels = {{model::kStackLabel, name},
+                     {"skep.anonymous-volumes", "keep"},
+                     {"skep.backup", std::array{"pause", "stop", "live"}[random_.below(3)]}};
+      if (!model::is_global(spec.mode))
+        spec.labels["skep.volumes"] = random_.per_mille(750) ? "pin" : "move";
+      std::set<std::string> kinds;
+      for (uint64_t left = random_.between(1, 2); left > 0; --left)
+        kinds.insert(kKinds[random_.below(std::size(kKinds))]);
+      for (const std::string& kind : kinds)
+        spec.task.container.mounts.push_back(mount_of_kind(kind, name + "_" + kind));
+    }
+    const model::ServiceSpec& spec = specs_[name];
+    std::string mounts;
+    for (const model::Mount& mount : spec.task.container.mounts) mounts += " " + mount.target;
+    trace(fmt::format("deploy {} {} {}{}", name, model::mode_name(spec.mode),
+                      model::label_value(spec.labels, "skep.volumes"), mounts));
+    world().create(spec);
+  }
+
+  void scale() {
+    const store::Row<model::Service> service = some_service();
+    if (!service || model::is_global(view().spec_of(*service)->mode)) return;
+    const uint64_t replicas = random_.below(4);
+    trace(fmt::format("scale {} to {}", service->name, replicas));
+    check(world().scale(service->id, replicas).has_value(), "a service can't be scaled");
+  }
+
+  void drain() {
+    const size_t index = some_node();
+    const bool drains = !machines_.node(index)->is_drained();
+    trace((drains ? "drain " : "activate ") + machines_.node(index)->description.hostname);
+    check(world()
+              .set_availability(
+                  index, drains ? model::NodeAvailability::drain : model::NodeAvailability::active)
+              .has_value(),
+          "a node can't be drained");
+  }
+
+  void move() {
+    const std::optional<Place> from = some_place(machines_.disks);
+    const store::Row<model::Node> to = machines_.node(some_node());
+    if (!from || model::names_a_bind(from->name) || store::is_silent(view(), from->node) ||
+        !to->is_ready() || to->id == from->node || !owed_.contains(*from))
+      return;
+    const auto moved = machines_.move(*from, to->id);
+    trace(fmt::format("move {} to {}: {}", text_of(*from), to->description.hostname,
+                      test::outcome(moved)));
+    for (const std::string& name : moved.value_or(std::vector<std::string>())) {
+      owed_.erase({to->id, name});
+      if (auto tokens = owed_.extract({from->node, name})) owed_[{to->id, name}] = tokens.mapped();
+    }
+    // The user has taken a volume away from the node that it is named after.
+    if (moved && from->name.find("by-node") != from->name.npos)
+      release(machines_.disks[{to->id, from->name}]);
+  }
+
+  void rename() {
+    const size_t index = some_node();
+    const std::string name = fmt::format("node{}", random_.between(1, kNodesMax));
+    trace("rename " + machines_.node(index)->description.hostname + " to " + name);
+    machines_.rename(index, name);
+    just_restored_.clear();
+  }
+
+  void remove_service() {
+    if (const store::Row<model::Service> service = some_service()) {
+      trace("remove " + service->name);
+      check(world().remove(service->id).has_value(), "a service can't be removed");
+    }
+  }
+
+  void crash() {
+    const store::Row<model::Service> service = some_service();
+    for (const auto& task : service ? world().tasks(service->id) : decltype(world().tasks({}))()) {
+      if (task->status.state != model::TaskState::running || store::is_silent(view(), task->node))
+        continue;
+      trace("crash " + service->name + "." + task->slot.str());
+      model::TaskStatus status = task->status;
+      status.state = model::TaskState::failed;
+      return world().report_status(*task, status);
+    }
+  }
+
+  void elect() { world().forget_and_replan(); }
+
+  void toggle_node() {
+    const size_t index = some_node();
+    if (index == 0) return;
+    const bool is_down = machines_.node(index)->is_down();
+    trace((is_down ? "regain " : "lose ") + machines_.node(index)->description.hostname);
+    is_down ? machines_.regain(index) : world().lose(index);
+  }
+
+  void destroy_node() {
+    const size_t index = some_node();
+    if (index == 0 || world().nodes() == kNodesMax) return;
+    const model::NodeId id = world().node(index);
+    trace("destroy " + machines_.node(index)->description.hostname);
+    check(world().ask(requests::remove_node, id, /*force=*/true, world().now()).has_value(),
+          "a node can't be removed");
+    std::erase_if(machines_.disks, [&](const auto& one) { return one.first.node == id; });
+    machines_.join();
+  }
+
+  // Removes a volume through a manager, or forgets one that is lost.
+  void give_up() {
+    const std::optional<Place> place = some_place(owed_);
+    if (!place ||
+        (view().node(place->node) && (view().node(place->node)->is_down() || is_mounted(*place))))
+      return;
+    trace("give up " + text_of(*place));
+    if (machines_.disks.contains(*place)) release(machines_.disks[*place]);
+    check(machines_.remove(*place, /*keeps_files=*/false).has_value(), "a volume can't be removed");
+    owed_.erase(*place);
+  }
+
+  // The managers don't hear of it.
+  void delete_on_node() {
+    const std::optional<Place> place = some_place(machines_.disks);
+    if (!place || is_mounted(*place)) return;
+    trace("delete " + text_of(*place) + " on its node");
+    release(machines_.disks.extract(*place).mapped());
+  }
+
+  void back_up() {
+    const bool has_previous =
+        !safe_.empty() && machines_.backups.back().state->cluster()->id == view().cluster()->id;
+    const backup::Manifest& manifest = machines_.back_up(some_failures()).manifest;
+    trace(fmt::format("backup {}", safe_.size()));
+    Tokens saved;
+    for (const backup::Entry& entry : manifest.entries) {
+      saved.insert(machines_.tokens_of(entry).begin(), machines_.tokens_of(entry).end());
+      std::string holders;
+      for (const backup::Holder& one : entry.item.holders)
+        holders += fmt::format(" {}.{}", one.service, one.slot);
+      trace(fmt::format("  has {} (snapshot {}){}", entry.item.title(), entry.copy.snapshot,
+                        holders));
+    }
+    for (const backup::Failure& one : manifest.failures)
+      trace("  lacks " + one.what + ": " + one.why);
+    ++(manifest.is_complete() ? counts_.complete : counts_.partial);
+    Promises safe = promised_;
+    for (auto& [use, tokens] : safe) {
+      if (!manifest.is_complete())
+        tokens = has_previous ? common(tokens, safe_.back()[use]) : Tokens();
+      tokens = common(tokens, all_owed());
+      if (use.target == "/by-node" && !has_a_node(use)) tokens.clear();
+    }
+    safe_.push_back(std::move(safe));
+    for (const auto& [place, tokens] : owed_) {
+      check(!manifest.is_complete() || std::ranges::includes(saved, tokens),
+            "a complete backup lacks data of " + text_of(place));
+    }
+  }
+
+  // A volume that is named after its node ties no replica. One that doesn't run would start anywhere,
+  // so only the last that wrote to such a volume counts as its owner.
+  bool has_a_node(const Use& use) const {
+    const store::Row<model::Service> service = view().service_by_name(use.service);
+    const auto runs = [&](const auto& task) {
+      return task->wanted() && task->status.state == model::TaskState::running;
+    };
+    const auto wrote_last = [&](const auto& one) {
+      return one.second == use && owed_.contains(one.first) && !promised_.at(use).empty() &&
+             owed_.at(one.first).contains(*promised_.at(use).rbegin());
+    };
+    return (service && std::ranges::any_of(view().tasks_of_slot(service->id, use.slot), runs)) ||
+           std::ranges::any_of(last_writers_, wrote_last);
+  }
+
+  Tokens all_owed() const {
+    Tokens all;
+    for (const auto& one : owed_) all.insert(one.second.begin(), one.second.end());
+    return all;
+  }
+
+  void restore(size_t index, const backup::RestoreWish& wish) {
+    const StoredBackup& from = machines_.backups[index];
+    const std::map<Place, Tokens> before = machines_.disks;
+    std::vector<bool> failed;  // for each target
+    const auto fails = [&, chance = some_failures()](const std::string& name) -> bool {
+      return failed.emplace_back(chance(name));
+    };
+    const Result<backup::RestorePlan> plan = machines_.restore(from, wish, fails);
+    trace(fmt::format("restore {} from backup {}: {}", wish.is_whole() ? "all" : wish.stack, index,
+                      test::outcome(plan)));
+    if (!plan) return;
+    for (const std::string& text : plan->left_out) trace("  left out: " + text);
+    const bool is_whole = plan->left_out.empty();
+    ++(is_whole ? counts_.whole_restores : counts_.other_restores);
+    for (const model::VolumeNews& news : plan->records) {
+      if (news.kind != model::VolumeNews::Kind::removed) continue;
+      // The user has named a substitute for the lost node, and so does without its newer data.
+      if (auto lost = owed_.extract({news.record.node, news.record.name})) release(lost.mapped());
+    }
+    for (const backup::Target& target : plan->targets) {
+      const Place place = Machines::place_of(target);
+      trace("  fills " + text_of(place) + " from " +
+            from.manifest.entries[target.entry].item.title());
+      const Tokens& tokens = machines_.tokens_of(from.manifest.entries[target.entry]);
+      const bool is_filled =
+          !failed[&target - plan->targets.data()] && machines_.disks[place] == tokens;
+      check(is_filled || !is_whole,
+            "a restore that left nothing out didn't fill " + text_of(place));
+      if (is_filled) owed_[place] = tokens;
+      if (is_filled && before.contains(place)) release(before.at(place));
+    }
+    std::set<std::string> created;
+    for (const model::StackChange& stack : plan->stacks) created.insert(stack.services[0].name);
+    for (const auto& [use, tokens] : safe_[index]) {
+      const bool is_in_scope = wish.is_whole() || use.service == wish.stack;
+      if (!created.contains(use.service) &&
+          !(is_whole && is_in_scope && view().service_by_name(use.service)))
+        continue;
+      if (!has_slot(*from.state, use)) continue;
+      promised_[use] = tokens;
+      if (created.contains(use.service)) just_restored_.insert(use);
+    }
+  }
+
+  // Whether the backup's service had that replica. The data of others is restored if there is room.
+  static bool has_slot(const store::View& saved, const Use& use) {
+    const store::Row<model::Service> service = saved.service_by_name(use.service);
+    return service && std::ranges::any_of(saved.tasks_of_slot(service->id, use.slot),
+                                          [](const auto& task) { return task->wanted(); });
+  }
+
+  void restore_stack() {
+    if (safe_.empty()) return;
+    const size_t index = safe_.size() - 1 - random_.below(std::min<size_t>(safe_.size(), 3));
+    backup::RestoreWish wish{.stack = fmt::format("s{}", random_.below(kServicesMax))};
+    for (const backup::Entry& entry : machines_.backups[index].manifest.entries) {
+      const store::Row<model::Node> next = machines_.node(some_node());
+      if (entry.item.node && store::is_silent(view(), entry.item.node) && next->is_ready() &&
+          random_.per_mille(800))
+        wish.substitutes.emplace(entry.item.hostname, next->description.hostname);
+    }
+    for (const auto& [from, to] : wish.substitutes) trace("substitute " + from + "=" + to);
+    restore(index, wish);
+  }
+
+  void lose_cluster() {
+    if (safe_.empty()) return;
+    trace("lose the cluster");
+    machines_.replace_cluster(random_.between(2, 4), random_.per_mille(500) ? "node" : "new");
+    if (random_.per_mille(500)) machines_.disks.clear();  // the shares too
+    owed_.clear();
+    promised_.clear();
+    just_restored_.clear();
+    restore(safe_.size() - 1, {});
+  }
+
+  Random random_;
+  bool traces_;
+  Counts& counts_;
+  Machines machines_{3};
+  std::map<std::string, model::ServiceSpec> specs_;
+  std::map<Place, Tokens> owed_;  // what a complete backup must have, even if its disk is gone
+  Promises promised_;             // what each replica must find at its next start
+  std::vector<Promises> safe_;    // what each backup can give back
+  std::set<Use> just_restored_;
+  std::map<Place, Use> last_writers_;
+  std::optional<std::string> failure_;
+};
+
+char seed_line[64];
+
+}  // namespace
+}  // namespace skep::sim
+
+int main(int argc, char** argv) {
+  using namespace skep::sim;
+  uint64_t from = (uint64_t{std::random_device()()} << 16) % 1'000'000'000'000, seeds = 1000;
+  bool traces = false;
+  for (int i = 1; i < argc; ++i) {
+    const std::string_view word = argv[i];
+    traces |= word == "--trace";
+    if (word == "--trace") continue;
+    const bool is_named = (word == "--seeds" || word == "--from") && i + 1 < argc;
+    const auto number = skep::model::parse_number<uint64_t>(is_named ? argv[++i] : word);
+    if (!number) {
+      std::fputs("usage: skep_sim_data [SEED] [--seeds N] [--from BASE] [--trace]\n", stderr);
+      return 2;
+    }
+    (word == "--seeds" ? seeds : from) = *number;
+    if (!is_named) seeds = 1;
+  }
+  std::signal(SIGABRT, [](int) { std::fputs(seed_line, stderr); });
+  Counts counts;
+  for (uint64_t seed = from; seed < from + seeds; ++seed) {
+    std::snprintf(seed_line, sizeof seed_line, "again: skep_sim_data %" PRIu64 " --trace\n", seed);
+    if (const auto failure = Day(seed, traces, counts).run()) {
+      fmt::print("{}\n{}", *failure, seed_line);
+      return 1;
+    }
+  }
+  fmt::print(
+      "{} seeds from {} on: {} complete and {} partial backups, {} whole and {} other restores, "
+      "{} checked starts\n",
+      seeds, from, counts.complete, counts.partial, counts.whole_restores, counts.other_restores,
+      counts.starts);
+  return 0;
+}
