@@ -30,7 +30,7 @@ SHOP = {
             "sh -c 'echo reading the settings; echo fatal: SMTP_HOST is not set; exit 1'",
 }
 VIEWS = ("", "services", "services/shop_web", "services/shop_mail", "services/shop_api/logs", "services/shop_db/settings",
-         "stacks", "stacks/shop", "deploy", "nodes", "nodes/node2", "volumes", "secrets", "drivers", "events")
+         "stacks", "stacks/shop", "deploy", "nodes", "nodes/node2", "volumes", "backups", "secrets", "drivers", "events")
 
 
 def deploy(page):

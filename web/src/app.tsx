@@ -12,6 +12,7 @@ import { Badge, Command, Failure, href, Missing, type Children } from "./parts/b
 import "./style/base.css";
 import "./style/layout.css";
 import "./style/pictures.css";
+import { Backups } from "./views/backups";
 import { DeployView, forgetDrafts } from "./views/deploy";
 import { Drivers } from "./views/drivers";
 import { Events } from "./views/events";
@@ -23,7 +24,7 @@ import { Stacks, StackView } from "./views/stacks";
 import { TaskView } from "./views/task";
 import { Volumes } from "./views/volumes";
 
-const SECTIONS = ["", "services", "stacks", "nodes", "volumes", "secrets", "drivers", "events"];
+const SECTIONS = ["", "services", "stacks", "nodes", "volumes", "backups", "secrets", "drivers", "events"];
 
 /** The parts of #/SECTION/NAME/TAB. Unlike decodeURIComponent, this accepts a broken escape. */
 function address() {
@@ -48,6 +49,8 @@ function View({ section, name, tab }: ReturnType<typeof address>) {
       return name ? <NodeView id={name} tab={tab} /> : <Nodes />;
     case "volumes":
       return <Volumes />;
+    case "backups":
+      return <Backups />;
     case "secrets":
       return <Secrets />;
     case "drivers":

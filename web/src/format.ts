@@ -46,6 +46,10 @@ export const ago = (time: string) => (minutesSince(time) < 1 ? "just now" : `${s
 /** "in 60 days", by the manager's clock. */
 export const fromNow = (time: string) => `in ${span(Math.max(1, -minutesSince(time)))}`;
 
+/** "0.25 s", "5 min". */
+export const duration = (ms: number) =>
+  ms < 120_000 ? `${Number((ms / 1000).toPrecision(3))} s` : span(Math.floor(ms / 60_000));
+
 /** "14:05:09", in the browser's time zone. */
 export const clock = (time: string | number) => new Date(time).toTimeString().slice(0, 8);
 

@@ -15,7 +15,7 @@ import urllib.parse
 
 import pytest
 
-from harness import containing, needs, node1, node2, node3
+from harness import Matching, containing, needs, node1, node2, node3
 
 Keys = pytest.importorskip("selenium.webdriver", reason="Debian's python3-selenium is not installed").Keys
 from browser import Browser, link, soon
@@ -423,15 +423,45 @@ def test_read_sees_every_view_and_each_fits_a_phone(page):
              "services": ["shop_db"], "services/shop_db": ["healthy"], "services/web": ["Memory", "iB"],
              "services/shop_db/settings": ["rows at /rows"], "stacks/shop": ["5432", "back", "rows", "api_key"],
              "nodes": ["leader"], "nodes/node2/settings": ["active"], "volumes": ["rows", "shop_db.1"],
+             "backups": ["Backups are off", "skep backup init", "rows"],
              "drivers": ["runtime-containerd"], "events": ["uid:0\ncreated secret api_key"]}
     for view, texts in views.items():
         page.go(view)
         for text in texts:
             page.sees(text, "main")
-        page.counts(0, ".notice, .loading")
+        page.counts(0, ".notice[role=alert], .loading" if view == "backups" else ".notice, .loading")  # it warns of `rows`
         assert "hush" not in page.page_source, view
         assert page.execute_script("return document.documentElement.scrollWidth <= innerWidth"), view
     node1.skep("service rm shop_db")
+
+
+@needs("restic")
+def test_read_sees_a_backup_and_the_volume_that_it_leaves_out(page, tmp_path):
+    for name, label in (("saved", "--label skep.backup=pause"), ("forgotten", "")):
+        create(name, f"--constraint node.hostname==node2 --mount source={name}_data,target=/data {label}", "sleep 999")
+        soon(lambda: len(node1.running(name)), 1)
+    uncovered = "section:has(> .notice) tbody"
+    page.log_in(link("--role", "read"))
+    page.click("no backup covers saved_data")
+    page.sees("Backups are off", ".empty")
+    page.sees("saved_data\tnode2\tsaved\tTurn backups on", uncovered)
+
+    schedule = "7 3 29 2 *"  # no scheduled run disturbs the test
+    node1.skep(f"backup init {tmp_path}/repository --password-file - --schedule '{schedule}'", input="a password\n")
+    node1.skep("backup run")
+    (run,) = node1.get("/skep/v1/backups")["Runs"]
+    page.sees(f"Schedule\n{schedule}\nNext run\nin ", ".facts")
+    page.sees(run["Backup"], "td")
+    page.sees("complete", "td .badge.ok")
+    for row in (r"^saved\t[\d.]+ s$", r"^saved_data\tnode2\tsaved\tpause\t(just now|\d+ min ago), [\d.]+ \w*B$",
+                r"^forgotten_data\tnode2\tforgotten\tno label\tno copy$"):
+        soon(lambda: page.text("tr"), Matching(row))
+    page.sees("forgotten_data\tnode2\tforgotten\tAdd the label skep.backup=pause", uncovered)
+    assert "saved_data" not in page.text(uncovered) and "older than" not in page.text()
+    page.emulate(360, 740, "dark")
+    assert page.execute_script("return document.documentElement.scrollWidth <= innerWidth")
+    node1.skep("backup off")
+    node1.skep("service rm saved forgotten")
 
 
 def is_refused_to_read(page, view, verb):

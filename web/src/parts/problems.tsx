@@ -8,7 +8,8 @@ import { LastLines } from "./logs";
 
 const PROBLEMS_SHOWN = 6; // each may ask a node for a log
 
-function addressOf({ Kind, ID = "", Name = "" }: Problem): string {
+function addressOf({ Check, Kind, ID = "", Name = "" }: Problem): string {
+  if (Check === "backups") return href("backups");
   return { service: href("services", Name), node: href("nodes", ID), volume: href("volumes"), cluster: href("nodes") }[
     Kind
   ];
@@ -21,7 +22,7 @@ export function Problems({ problems }: { problems: Problem[] }) {
   return (
     <section class="card problems" aria-label="Problems">
       {shown.map((problem) => (
-        <article key={`${problem.Check} ${problem.ID}`} class={problem.Level}>
+        <article key={`${problem.Check} ${problem.ID || problem.What}`} class={problem.Level}>
           <h3>
             <a href={addressOf(problem)} title={problem.Level}>
               {printable(problem.What)}
