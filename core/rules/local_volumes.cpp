@@ -77,9 +77,12 @@ std::vector<std::string> shareable_volumes(const ServiceSpec& spec) {
 
 Storage storage_of(const VolumeDriverConfig& driver, const Labels& volume_labels,
                    Storage of_driver) {
-  if (const std::string given = label_value(volume_labels, kSharedLabel); !given.empty())
+  const bool is_local_driver = volume_driver_name(driver.name) == kLocalVolumeDriver;
+  // A plain volume is a folder in skepd's data, whatever its label says.
+  if (const std::string given = label_value(volume_labels, kSharedLabel);
+      !given.empty() && (!is_local_driver || driver.options.contains("device")))
     return given == "true" ? Storage::shared : Storage::local;
-  if (volume_driver_name(driver.name) != kLocalVolumeDriver) return of_driver;
+  if (!is_local_driver) return of_driver;
   const std::string type = label_value(driver.options, "type");
   if (type == "tmpfs" || type == "ramfs") return Storage::memory;
   if (type.empty() || !is_among(type, "nfs nfs4 cifs smb3 ceph glusterfs lustre beegfs"))

@@ -272,10 +272,7 @@ Result<VolumeFit> VolumeChooser::fit(const Task& task) {
   const store::Row<model::ServiceSpec> spec = draft_.spec_of(task);
   const std::vector<model::Mount>& mounts = spec->task.container.mounts;
   VolumeFit fit;
-  if (std::ranges::none_of(mounts, &model::Mount::is_volume) &&
-      std::ranges::none_of(mounts, &model::is_data_bind) &&
-      !model::keeps_anonymous_volumes(spec->labels))
-    return fit;
+  if (mounts.empty() && !model::keeps_anonymous_volumes(spec->labels)) return fit;
   fit.only = task.slot.node;
   SKEP_TRY(heed_leases(draft_, task, fit));
   for (uint32_t index = 0; index < mounts.size(); ++index) {

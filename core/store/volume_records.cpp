@@ -43,9 +43,11 @@ std::vector<VolumeRecord> volumes_of(const View& view, const model::Task& task,
     return model::mount_text(text, task, spec, node.get());
   };
   const auto add = [&](const std::string& name, const model::Mount& mount) {
-    if (name.empty() || std::ranges::count(all, name, &VolumeRecord::name) > 0 ||
-        volume_named(view, name))
+    if (name.empty() || volume_named(view, name)) return;
+    if (const auto same = std::ranges::find(all, name, &VolumeRecord::name); same != all.end()) {
+      same->mounts.front().target += "," + mount.target;
       return;
+    }
     VolumeRecord record{.name = name, .node = task.node};
     if (node) record.hostname = node->description.hostname;
     const model::VolumeOptions options = mount.volume.value_or(model::VolumeOptions());

@@ -112,7 +112,11 @@ bool mounts_any_volume(const View& view, const model::Task& task,
          std::ranges::any_of(spec->task.container.mounts, [&](const model::Mount& mount) {
            if (mount.type == model::MountType::tmpfs) return false;
            const std::string name = model::mount_text(mount.source, task, *spec, node.get());
-           return is_named(model::names_a_bind(name) ? model::clean_path(name) : name);
+           if (!model::names_a_bind(name)) return is_named(name);
+           // To replace a folder also replaces what is bound from inside it.
+           const std::string path = model::clean_path(name) + "/";
+           return std::ranges::any_of(
+               names, [&](const std::string& one) { return path.starts_with(one + "/"); });
          });
 }
 

@@ -92,6 +92,7 @@ void fields(auto& field, Is<Step> auto& value) {
   field("IsMountedAnew", value.is_mounted_anew);
   field("HasOldDump", value.has_old_dump);
   field("NeedsDump", value.needs_dump);
+  field("OuterBind", value.outer_bind);
 }
 
 void fields(auto& field, Is<Moment> auto& value) {
@@ -168,6 +169,7 @@ void fields(auto& field, Is<Target> auto& value) {
   field("IsFile", value.is_file);
   field("Overlaps", value.overlaps);
   field("OtherNodes", value.other_nodes);
+  field("OuterBind", value.outer_bind);
   field("Services", value.services);
 }
 
@@ -215,6 +217,8 @@ void fields(auto& field, Is<JobReport> auto& value) {
   field("LastComplete", value.last_complete);
   field("LeftOut", value.left_out);
   field("Starting", value.starting);
+  field("IsDamaged", value.is_damaged);
+  field("Entries", value.entries);
 }
 
 void fields(auto& field, Is<Settings> auto& value) {
@@ -277,6 +281,7 @@ void fields(auto& field, Is<CaptureRequest> auto& value) {
   field("Op", value.op);
   field("Name", value.name);
   field("Lease", value.lease);
+  field("OuterBind", value.outer_bind);
   field("Method", value.method);
 }
 

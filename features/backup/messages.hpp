@@ -29,12 +29,11 @@ struct JobRequest {
   Action action = Action::ls;
   Repository repository{};
   std::optional<std::string> schedule{}, keep{};  // init: the settings to change
-  std::vector<std::string>
-      backups{};         // rm, pin, unpin: their IDs; restore: the one to take, if any
+  std::vector<std::string> backups{};             // their IDs; a restore or `ls` takes at most one
   model::WallTime at{};  // restore: takes no backup after this time; unset: any
   RestoreWish wish{};
   Existing existing = Existing::refuse;
-  bool dry_run = false;    // restore
+  bool dry_run = false;    // restore, prune
   bool read_data = false;  // check
   bool force = false;      // rm: also the last complete backup
 };
@@ -63,6 +62,8 @@ struct JobReport {
   std::optional<model::WallTime> last_complete{};  // rm: the time of the newest complete backup
   std::vector<std::string> left_out{};             // restore: see RestorePlan
   std::vector<std::string> starting{};  // restore: the services that are new, or have new data
+  bool is_damaged = false;              // check
+  std::vector<Entry> entries{};         // ls: those of the one backup that was named
 };
 
 // --- the state
@@ -133,6 +134,7 @@ struct CaptureRequest {
   std::string name{};
   std::string lease{};  // add: for a cluster volume
   Method method = Method::live;
+  std::string outer_bind{};
 };
 
 // One line that a node sends. It answers each request with any number of them, of which the last is

@@ -13,7 +13,8 @@
 //   tidy      cleans up after any interrupted unpack with this ID, and sends `room` (free space)
 //   recover   cleans up after every interrupted unpack. Requires: no other node is unpacking
 //   chown     if root owns the volume's folder, gives all of root's files to ID, which is UID:GID
-//   locate    sends `room`, with the type of FOLDER and, as the payload, its path without links
+//   locate    sends `room`, with the type of FOLDER and, as the payload, its path without links.
+//             It has `has_data` if something is mounted below FOLDER
 //   create    makes FOLDER and its parents
 //   mapped    sends `room`, whose payload lists the inodes that a process has mapped writable
 //   check     reads a tar from the socket, without messages, and fails if a restore would refuse it

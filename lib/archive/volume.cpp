@@ -7,6 +7,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
 #include <linux/openat2.h>
+#include <mntent.h>
 #include <sys/socket.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -377,6 +378,11 @@ Status send_location(const std::string& path) {
   } else if (errno != ENOENT) {
     return must(-1, path);
   }
+  const std::unique_ptr<FILE, int (*)(FILE*)> mounts(setmntent("/proc/self/mounts", "r"),
+                                                     &endmntent);
+  SKEP_TRY(must(mounts ? 0 : -1, "listing the mounts"));
+  while (const mntent* mount = getmntent(mounts.get()))
+    answer.has_data |= std::string_view(mount->mnt_dir).starts_with(real.native() + "/");
   return send_message(answer, real.native());
 }
 

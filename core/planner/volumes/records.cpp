@@ -25,24 +25,40 @@ using RecordState = VolumeRecord::State;
 // The rows of a task with more mounts than this may be put off to a later batch.
 constexpr size_t kUrgentMountsMax = 16;
 
+// Whether every other service that has used the row asks for the driver and the sharing of `assigned`.
+bool others_agree(const store::View& view, const VolumeRecord& row, const VolumeRecord& assigned) {
+  return std::ranges::all_of(row.mounts, [&](const ServiceMount& other) {
+    if (other.service == assigned.mounts.front().service) return true;
+    const store::Row<model::Service> service = view.service_by_name(other.service);
+    const store::Row<model::ServiceSpec> spec = service ? view.spec_of(*service) : nullptr;
+    const model::Mount* mount = spec ? store::mount_in(*spec, other) : nullptr;
+    return mount && mount->volume && mount->volume->driver == assigned.driver &&
+           model::label_value(mount->volume->labels, model::kSharedLabel) ==
+               model::label_value(assigned.labels, model::kSharedLabel);
+  });
+}
+
 // Returns the stored row with what `assigned`, which is from store::volumes_of(), adds to it.
 VolumeRecord merged(const store::View& view, const VolumeRecord& stored,
                     const VolumeRecord& assigned) {
   VolumeRecord row = stored;
   row.hostname = assigned.hostname;
-  // A node ignores the options for a volume that it has, so local data stays local.
-  const bool stays_local = !row.shared && row.state == RecordState::confirmed;
-  if (assigned.driver && !(stays_local && assigned.shared)) {
+  // A node ignores the options for a volume that it has. So local data stays local, unless all its
+  // services say by the label that it was shared all along.
+  const bool has_local_data = !row.shared && row.state != RecordState::expected;
+  const bool has_label = assigned.labels.contains(std::string(model::kSharedLabel));
+  const bool is_relabelled = has_label && row.driver == assigned.driver;
+  if (assigned.driver &&
+      (!has_local_data || ((is_relabelled || !assigned.shared || row.state == RecordState::gone) &&
+                           others_agree(view, row, assigned)))) {
     row.driver = assigned.driver;
-    row.shared = assigned.shared;
+    if (has_label)
+      row.labels.insert_or_assign(std::string(model::kSharedLabel),
+                                  model::label_value(assigned.labels, model::kSharedLabel));
+    row.shared = row.labels.contains(std::string(model::kSharedLabel))
+                     ? model::storage_of(*row.driver, row.labels) == model::Storage::shared
+                     : assigned.shared;
   }
-  if (const auto label = assigned.labels.find(std::string(model::kSharedLabel));
-      label != assigned.labels.end()) {
-    row.labels[label->first] = label->second;
-    if (assigned.driver) row.driver = assigned.driver;
-  }
-  if (row.labels.contains(std::string(model::kSharedLabel)))
-    row.shared = model::storage_of({}, row.labels) == model::Storage::shared;
   ServiceMount mount = assigned.mounts.front();
   const auto own = std::ranges::find(row.mounts, mount.service, &ServiceMount::service);
   if (own != row.mounts.end()) {

@@ -98,7 +98,7 @@ class NodeCopies::Capture final : public VolumeCapture {
     CapturedVolume found;
     if (model::names_a_bind(record.volume)) {
       SKEP_CO_TRY_ASSIGN(const archiver::PathType type,
-                         co_await copies_.locate(record, archiver::PathType::missing));
+                         co_await copies_.locate(part.copy, record, archiver::PathType::missing));
       if (type == archiver::PathType::other) found.type = Type::special;
       if (record.part.empty()) co_return found;
     } else if (!record.of_cluster) {

@@ -129,39 +129,59 @@ std::vector<std::string> NodeCopies::command(const char* action, const CopyRecor
   return {node_.options.archive_program, action, path, record.holder, record.part};
 }
 
-asio::awaitable<Result<archiver::PathType>> NodeCopies::locate(CopyRecord& record,
-                                                               archiver::PathType wanted) {
-  using enum archiver::PathType;
+asio::awaitable<Result<std::pair<archiver::Head, std::string>>> NodeCopies::resolve(
+    std::string path) {
   ArchiveProcess process(node_.loop);
-  SKEP_CO_TRY(process.start(command("locate", record, record.volume)));
+  SKEP_CO_TRY(process.start({node_.options.archive_program, "locate", path, ""}));
   const Result<archiver::Head> found =
       co_await process.wait_for(archiver::Kind::room, ArchiveProcess::kStepMax);
   co_await process.end();
   SKEP_CO_TRY(found);
-  const std::string path = process.payload();
+  co_return std::pair(*found, process.payload());
+}
+
+asio::awaitable<Result<archiver::PathType>> NodeCopies::locate(const VolumeCopy& copy,
+                                                               CopyRecord& record,
+                                                               archiver::PathType wanted) {
+  using enum archiver::PathType;
+  SKEP_CO_TRY_ASSIGN(const auto resolved, co_await resolve(record.volume));
+  const auto& [found, path] = resolved;
   if (is_within(node_.options.data_dir, path))
     co_return fail(ErrorKind::denied, "it contains skep's own data");
-  // A container may have put the link there, to have another folder read or replaced.
+  // A container may have put a link into its bind, to have another folder read or replaced.
+  std::string outer = record.volume;
+  const auto widen = [&](const std::string& folder) {
+    if (model::names_a_bind(folder) && is_within(outer, model::clean_path(folder)))
+      outer = model::clean_path(folder);
+  };
+  widen(copy.outer_bind);
   for (const auto& container : node_.table.list()) {
     for (const ContainerMount& mount : container->mounts) {
-      if (path != record.volume && mount.type == model::MountType::bind && !mount.read_only &&
-          mount.source != record.volume && is_within(record.volume, mount.source))
-        co_return fail(ErrorKind::denied, "its path has a symbolic link, which " + container->name +
-                                              " may have made; mount the link's target instead");
+      if (mount.type == model::MountType::bind && !mount.read_only) widen(mount.source);
     }
   }
-  const archiver::PathType type = found->type == missing ? wanted : found->type;
+  if (path != record.volume && outer != record.volume) {
+    SKEP_CO_TRY_ASSIGN(const auto top, co_await resolve(outer));
+    if (path != model::clean_path(top.second + "/" + record.volume.substr(outer.size())))
+      co_return fail(ErrorKind::denied,
+                     "its path has a symbolic link in " + outer +
+                         ", which a container may have made; mount the link's target instead");
+  }
+  if (wanted != missing && found.has_data)
+    co_return fail(ErrorKind::precondition,
+                   "another file system is mounted inside it; unmount that, or restore with --as");
+  const archiver::PathType type = found.type == missing ? wanted : found.type;
   const size_t slash = path.rfind('/');
   if (type == folder || type == file) {
     record.folder = type == folder ? path : path.substr(0, std::max<size_t>(slash, 1));
     record.part = type == folder ? "." : path.substr(slash + 1);
   }
-  co_return found->type;
+  co_return found.type;
 }
 
 asio::awaitable<Status> NodeCopies::read(const VolumeCopy& copy, CopyRecord& record) {
   if (model::names_a_bind(record.volume)) {
-    SKEP_CO_TRY(co_await locate(record, archiver::PathType::missing));
+    SKEP_CO_TRY(co_await locate(copy, record, archiver::PathType::missing));
     if (record.part.empty()) co_return fail(ErrorKind::not_found, "no folder or file is there");
   } else if (copy.lease.empty()) {
     SKEP_CO_TRY(node_.volumes.find(record.volume));  // mounting would make it
@@ -220,7 +240,7 @@ asio::awaitable<Result<std::string>> NodeCopies::prepare_target(const VolumeCopy
   if (model::names_a_bind(record.volume)) {
     using enum archiver::PathType;
     const archiver::PathType wanted = copy.is_file ? file : folder;
-    SKEP_CO_TRY_ASSIGN(const archiver::PathType found, co_await locate(record, wanted));
+    SKEP_CO_TRY_ASSIGN(const archiver::PathType found, co_await locate(copy, record, wanted));
     if (found != missing && found != wanted)
       co_return fail(ErrorKind::precondition, std::string("it isn't a ") +
                                                   (copy.is_file ? "file" : "folder") +
@@ -296,8 +316,7 @@ std::vector<std::shared_ptr<const Container>> NodeCopies::users_of(
     if (!model::names_a_bind(volume)) return mount.name == volume;
     // A bind of a folder above it doesn't count, or an agent that binds / would use everything.
     if (!model::names_a_bind(mount.source) || mount.type != model::MountType::bind) return false;
-    const std::string path = model::clean_path(mount.source);
-    return path == volume || (!mount.read_only && is_within(path, volume));
+    return is_within(model::clean_path(mount.source), volume);
   };
   std::erase_if(users, [&](const auto& row) { return std::ranges::none_of(row->mounts, uses); });
   return users;

@@ -62,7 +62,10 @@ class NodeCopies final : public VolumeCopies {
   asio::awaitable<Status> end_copy(CopyRecord& record);
   // Says what is at the path of a bind. If that is a folder or a file, or is to become `wanted`, sets
   // the record's folder and part. Errors: denied for a path that a copy must not touch.
-  asio::awaitable<Result<archiver::PathType>> locate(CopyRecord& record, archiver::PathType wanted);
+  asio::awaitable<Result<archiver::PathType>> locate(const VolumeCopy& copy, CopyRecord& record,
+                                                     archiver::PathType wanted);
+  // Returns what skep-archive finds at `path`, and that path without links.
+  asio::awaitable<Result<std::pair<archiver::Head, std::string>>> resolve(std::string path);
   // The arguments of skep-archive for `action` on the volume that is mounted at `path`.
   std::vector<std::string> command(const char* action, const CopyRecord& record,
                                    const std::string& path) const;

@@ -47,6 +47,8 @@ struct VolumeCopy {
   VolumeUsers users = VolumeUsers::warn;
   bool plain = false;    // the archive of a restore isn't compressed, as a capture's isn't
   bool is_file = false;  // the path of a bind that a restore finds missing is to be a file
+  // A folder above the bind's path that a container may have written to. No link below it is followed.
+  std::string outer_bind;
   // The backup or restore runs its cancellable steps through this callback. The callback awaits the
   // given coroutine, and cancels it if the API client disconnects.
   std::function<boost::asio::awaitable<Status>(boost::asio::awaitable<Status>)> while_wanted;

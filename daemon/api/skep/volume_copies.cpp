@@ -8,7 +8,7 @@
 //
 // `users` says what to do about containers that mount the volume. `lease` is a volume lease's id.
 // NAME may be the escaped path of a bind; a restore takes it for a file if `file=1`. With `plain=1`,
-// the archive of a restore is a tar without zstd.
+// the archive of a restore is a tar without zstd. `outer` is VolumeCopy::outer_bind.
 // `move` is the JSON with which to create a moved volume, and `like` the same for a restored one.
 // agent::VolumeCopy explains the rest.
 //
@@ -50,6 +50,7 @@ Result<agent::VolumeCopy> asked_copy(CopyAction action, const Request& request,
   copy.users = rule->second;
   copy.plain = request.query_flag("plain");
   copy.is_file = request.query_flag("file");
+  copy.outer_bind = request.query_value("outer");
   copy.lease = request.query_value("lease");
   if (!copy.lease.empty() && !model::TaskId::parse(copy.lease))
     return fail(ErrorKind::invalid, "query lease: not an id");

@@ -75,6 +75,8 @@ void add_init(const cli::Command& group, const Daemon& daemon) {
     SKEP_TRY_ASSIGN(const Settings settings, read_settings(daemon));
     say("The next backup starts at " + second_text(settings.next_run) +
         " (schedule: " + settings.schedule + "). `skep backup volumes` shows what it saves.");
+    if (options.keep)
+      say("Only " + settings.keep + " is kept. `skep backup prune --dry-run` shows what will go.");
     SKEP_TRY_ASSIGN(const std::vector<Coverage> volumes, read_coverage(daemon));
     std::set<std::string> names;  // a name may be on many nodes
     for (const Coverage& one : volumes) {
@@ -91,6 +93,26 @@ void add_init(const cli::Command& group, const Daemon& daemon) {
   });
 }
 
+Result<int> list_entries(const Daemon& daemon, const JobRequest& request,
+                         const cli::ListingOptions& listing) {
+  SKEP_TRY_ASSIGN(const JobReport report, request_job(daemon, request));
+  std::vector<Json> rows;
+  for (const auto& [item, copy] : report.entries) {
+    rows.push_back({{"Name", item.name},
+                    {"Hostname", item.hostname},
+                    {"Services", model::join(item.services(), ",")},
+                    {"Size", cli::format_decimal_bytes(copy.bytes)},
+                    {"Time", second_text(copy.time)}});
+  }
+  const std::vector<cli::Column> columns = {{"VOLUME", "Name"},
+                                            {"NODE", "Hostname"},
+                                            {"SERVICES", "Services"},
+                                            {"SIZE", "Size"},
+                                            {"COPIED", "Time"}};
+  SKEP_TRY(cli::print_listing(columns, rows, listing));
+  return 0;
+}
+
 void add_list(const cli::Command& group, const Daemon& daemon) {
   const cli::Command command =
       group
@@ -99,11 +121,15 @@ void add_list(const cli::Command& group, const Daemon& daemon) {
           .alias("list");
   RepositoryFlags& flags = command.own<RepositoryFlags>();
   cli::ListingOptions& listing = command.own<cli::ListingOptions>();
+  std::optional<std::string>& backup = command.own<std::optional<std::string>>();
   flags.add_to(command);
+  command.text("--backup", backup, "string", "List the volumes in the backup with this ID instead");
   command.flag("-q,--quiet", listing.quiet, "Only display IDs");
   command.list_format(listing.format);
   command.run([&](const Strings& arguments) -> Result<int> {
     SKEP_TRY_ASSIGN(const Repository repository, flags.read(arguments));
+    if (backup)
+      return list_entries(daemon, {.repository = repository, .backups = {*backup}}, listing);
     SKEP_TRY_ASSIGN(const JobReport report, request_job(daemon, {Action::ls, repository}));
     SKEP_TRY_ASSIGN(const Json info, daemon.get("/info"));
     std::vector<Json> rows;
@@ -191,7 +217,7 @@ JobRequest& add_job(const cli::Command& command, const Daemon& daemon, Action ac
     request.backups = arguments;
     SKEP_TRY_ASSIGN(const JobReport report, request_job(daemon, request));
     if (report.run) say("Backup " + report.run->backup + " is complete.");
-    if (*done) say(done);
+    if (*done && !request.dry_run) say(done);
     return 0;
   });
   return request;
@@ -215,9 +241,12 @@ void add_backup_commands(cli::Command root, const Daemon& daemon) {
           .alias("remove");
   rm.flag("-f,--force", add_job(rm, daemon, Action::rm, "").force,
           "Also delete the cluster's last complete backup");
-  add_job(group.command("prune",
-                        "Delete now what the retention doesn't keep, and what failed runs left"),
-          daemon, Action::prune, "The repository has only what is to be kept.");
+  const cli::Command prune = group.command(
+      "prune", "Delete now what the retention doesn't keep, and what failed runs left");
+  prune.flag(
+      "--dry-run",
+      add_job(prune, daemon, Action::prune, "The repository has only what is to be kept.").dry_run,
+      "Only show the backups that would be deleted");
   add_job(
       group.command("pin", "Keep backups for good, whatever the retention", "BACKUP [BACKUP...]"),
       daemon, Action::pin, "Pinned. Only `skep backup unpin` lets it go.");

@@ -11,6 +11,7 @@
 #include "core/base/printable.hpp"
 #include "core/base/text.hpp"
 #include "core/base/units.hpp"
+#include "core/rules/mounts.hpp"
 #include "features/backup/cli/request.hpp"
 #include "features/backup/json.hpp"
 
@@ -78,6 +79,9 @@ struct RestoreFlags {
 // Reads a time as `backup ls` prints it, or a shorter form, or an age. A time stands for the end of its
 // day, minute or second, so that it includes a backup that is listed with it.
 Result<model::WallTime> parse_moment(std::string text) {
+  if (const auto days = model::parse_number<uint16_t>(text.substr(0, text.size() - 1));
+      days && text.ends_with('d'))
+    text = std::to_string(*days * 24) + "h";
   if (const auto age = model::parse_duration(text); age && age->count() > 0) return now() + -*age;
   if (const auto exact = model::parse_time(text); exact && *exact) return *exact;
   if (text.ends_with(" UTC")) text.resize(text.size() - 4);
@@ -136,6 +140,8 @@ Result<JobRequest> restore_request(const RestoreFlags& flags, const Strings& arg
                                  : flags.skip  ? Existing::skip
                                                : Existing::refuse,
                      .dry_run = flags.wait.dry_run};
+  if (std::string& path = request.wish.volume; path.starts_with('/'))
+    path = model::clean_path(path);
   if (flags.backup) request.backups = {*flags.backup};
   if (flags.at) {
     SKEP_TRY_ASSIGN(request.at, parse_moment(*flags.at));

@@ -34,6 +34,7 @@ Result<agent::VolumeCopy> copy_for(const CaptureRequest& request, api::Exchange&
   agent::VolumeCopy copy;
   copy.volume.name = request.name;
   copy.lease = request.lease;
+  copy.outer_bind = request.outer_bind;
   copy.users = request.method == Method::stop    ? agent::VolumeUsers::stop
                : request.method == Method::pause ? agent::VolumeUsers::pause
                                                  : agent::VolumeUsers::ignore;

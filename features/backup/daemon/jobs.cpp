@@ -222,8 +222,7 @@ JobAnswer carry_out(Context& context, JobRequest request, Exchange& client) {
                          "a backup, a check or a restore is running; try again when it has ended");
   if (context.feature_locks.is_held(kTurn)) co_return busy;
   const async::NameLocks::Guard turn = co_await context.feature_locks.hold(kTurn);
-  if (request.action == Action::restore || request.action == Action::check)
-    co_return co_await attend_job(context, job, &client);
+  if (request.action == Action::restore) co_return co_await attend_job(context, job, &client);
   SKEP_CO_TRY_ASSIGN(model::Backups state, stored_backups(context));
   if (state.running_on) co_return busy;
   if (request.action == Action::run) {
@@ -231,9 +230,10 @@ JobAnswer carry_out(Context& context, JobRequest request, Exchange& client) {
     co_return co_await make_backup(context, state, &client);
   }
   SKEP_CO_TRY_ASSIGN(const JobReport report, co_await attend_job(context, job, &client));
-  if (!report.copies || job.retention.empty()) co_return report;
+  if ((!report.copies && !report.is_damaged) || job.retention.empty()) co_return report;
   SKEP_CO_TRY_ASSIGN(state, stored_backups(context));
-  state.copies = *report.copies;
+  state.copies = report.copies.value_or(state.copies);
+  if (report.is_damaged && !state.runs.empty()) state.runs.back().failure = report.failure;
   state.succeeded_at = report.last_complete.value_or(state.succeeded_at);
   SKEP_CO_TRY(co_await store_backups(context, state));
   co_return report;

@@ -74,8 +74,7 @@ Result<JobReport> perform() {
     case Action::check:
       return check_repository(work);
     case Action::ls:
-      return read_catalog(restic).map(
-          [](const Catalog& catalog) { return JobReport{.backups = catalog.backups}; });
+      return list_backups(work);
     case Action::rm:
     case Action::prune:
       return make_room(work);

@@ -91,6 +91,14 @@ Result<std::vector<Listed>> chosen_for_removal(const Work& work, const Catalog& 
       "that would leave this cluster without a complete backup; add --force if you mean it");
 }
 
+// restic reuses the blocks that its index lists, so later backups must learn of the damage.
+JobReport mark_as_damaged(const Work& work) {
+  const auto text = [](const Restic::Write& write) { return write(kDamageAdvice); };
+  const Result<Restic::Saved> marked = work.restic.save({"--tag=skep-damaged", "--stdin"}, text);
+  if (!marked) tell("WARNING: later backups won't know of the damage: " + marked.error().message);
+  return {.failure = kDamageAdvice, .is_damaged = true};
+}
+
 Result<JobReport> delete_and_prune(const Work& work, Catalog catalog,
                                    const std::vector<Listed>& going) {
   SKEP_TRY(forget(work, doomed(work, catalog, going, {INT64_MAX}), going, {}));
@@ -115,8 +123,10 @@ Result<JobReport> delete_and_prune(const Work& work, Catalog catalog,
 }  // namespace
 
 Result<Listed> Catalog::find(const std::string& id) const {
-  const auto found = std::ranges::find(backups, id, &Listed::id);
-  if (found != backups.end()) return *found;
+  const auto fits = [&](const Listed& one) { return id.size() >= 4 && one.id.starts_with(id); };
+  const auto found = std::ranges::find_if(backups, fits);
+  if (found != backups.end() && (found->id == id || std::ranges::count_if(backups, fits) == 1))
+    return *found;
   return fail(ErrorKind::not_found,
               "the repository has no backup " + id + "; see `skep backup ls`");
 }
@@ -137,6 +147,7 @@ Result<Catalog> read_catalog(const Restic& restic) {
     const std::string id = cli::text_at(one, "/id"), cluster = cli::text_at(one, "/hostname");
     const model::WallTime time = model::time_or_unset(cli::text_at(one, "/time"));
     if (has("skep-volume")) catalog.volumes.push_back({id, cluster, value("run="), time});
+    if (has("skep-damaged")) catalog.damage_marks.push_back(id);
     if (!has("skep-backup")) continue;
     // restic gives a snapshot a new id when its tags change, and remembers the first.
     const std::string first = one.contains("original") ? cli::text_at(one, "/original") : id;
@@ -179,8 +190,10 @@ Result<Manifest> newest_manifest(const Work& work, const Catalog& catalog) {
 
 std::pair<std::string, Restic::Words> volume_words(const Work& work, const std::string& run,
                                                    const std::string& name) {
-  const std::string file =
-      model::replace_all(name.substr(name.starts_with('/'), kFileNameBytesMax), "/", "-") + ".tar";
+  std::string file = name.substr(name.starts_with('/'), kFileNameBytesMax) + ".tar";
+  // Only ASCII comes back from the manifest's JSON as it is, wherever the name was cut.
+  std::ranges::replace_if(
+      file, [](char c) { return c == '/' || c < ' ' || c > '~'; }, '-');
   return {"/" + file,
           {"--host=" + work.job.cluster, "--tag=skep-volume,run=" + run, "--stdin",
            "--stdin-filename=" + file}};
@@ -231,12 +244,26 @@ void keep_reserve(const Work& work) {
   if (file) posix_fallocate(file.get(), 0, kReserveBytes);
 }
 
+Result<JobReport> list_backups(const Work& work) {
+  SKEP_TRY_ASSIGN(const Catalog catalog, read_catalog(work.restic));
+  if (work.job.request.backups.empty()) return JobReport{.backups = catalog.backups};
+  SKEP_TRY_ASSIGN(const Listed backup, catalog.find(work.job.request.backups[0]));
+  SKEP_TRY_ASSIGN(const Manifest manifest, read_manifest(work.restic, backup));
+  for (const Failure& one : manifest.failures) tell("No new copy of " + one.what + ": " + one.why);
+  return JobReport{.entries = manifest.entries};
+}
+
 Result<JobReport> check_repository(const Work& work) {
   tell_progress("Checking the repository");
   Restic::Words words = {"check"};
   if (work.job.request.read_data) words.push_back("--read-data");
-  SKEP_TRY(work.restic.run(words));
+  const Result<std::string> checked = work.restic.run(words);
+  if (!checked && checked.error().kind == ErrorKind::invalid) return mark_as_damaged(work);
+  SKEP_TRY(checked);
   SKEP_TRY_ASSIGN(const Catalog catalog, read_catalog(work.restic));
+  if (!catalog.damage_marks.empty() && !work.job.request.read_data)
+    return fail(ErrorKind::invalid, kDamageAdvice);
+  SKEP_TRY(forget(work, catalog.damage_marks, {}, {}));
   std::set<std::string> ids;  // restic 0.14 reports a new snapshot by its short id
   for (const Catalog::Volume& one : catalog.volumes)
     ids.insert({one.snapshot, one.snapshot.substr(0, kBackupIdLength)});
@@ -268,6 +295,11 @@ Result<JobReport> make_room(const Work& work) {
   if (work.job.request.action == Action::prune && !work.job.retention.empty())
     going = expired(catalog.backups, work.job.cluster, work.job.retention, cli::now());
   SKEP_TRY(going);
+  if (work.job.request.dry_run) {
+    for (const Listed& one : *going)
+      tell("Would delete the backup " + one.id + " of " + second_text(one.time) + ".");
+    return JobReport();
+  }
   ::unlink(reserve_path(work).c_str());
   const Result<JobReport> report = delete_and_prune(work, std::move(catalog), *going);
   keep_reserve(work);

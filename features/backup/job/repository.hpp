@@ -1,11 +1,12 @@
 // The layout of skep's backups in a restic repository: lists, writes, checks and deletes them.
 //
-// All snapshots have the cluster's id as their host, and the tag run=RUN. There are two kinds:
+// All snapshots have the cluster's id as their host, and the tag run=RUN. There are three kinds:
 //
 //   tag skep-volume   one file, /NAME.tar
 //   tag skep-backup   /backup.json (the Manifest), /cluster.snapshot and /images/IMAGE/BLOB. More
 //                     tags: complete or partial, volumes=COUNT, bytes=COUNT, uses=RUN for each older
 //                     run that it needs, and perhaps pinned
+//   tag skep-damaged  no data: a check has found damage. New backups may share the damaged blocks
 //
 // A run writes its skep-backup last. A volume's snapshot counts only if a manifest lists it. All
 // calls block, and fail with restic's errors.
@@ -24,10 +25,15 @@ struct Catalog {
   };
   std::vector<Listed> backups;  // the oldest first
   std::vector<Volume> volumes;
+  std::vector<std::string> damage_marks;  // the snapshots
 
-  // Errors: not_found.
+  // `id` may be the first four or more characters of one backup's. Errors: not_found.
   Result<Listed> find(const std::string& id) const;
 };
+
+inline constexpr char kDamageAdvice[] =
+    "the repository is damaged; start a new one with `skep backup init`, or repair it with restic "
+    "and run `skep backup check --read-data`";
 
 Result<Catalog> read_catalog(const Restic& restic);
 // Errors: also invalid if it is damaged, and precondition if a newer skep has written it.
@@ -50,6 +56,7 @@ Status apply_retention(const Work& work, const Catalog& catalog);
 // In a folder, restic needs room for its lock and its index even to delete. This keeps some back.
 void keep_reserve(const Work& work);
 
+Result<JobReport> list_backups(const Work& work);      // the action `ls`
 Result<JobReport> check_repository(const Work& work);  // the action `check`
 Result<JobReport> make_room(const Work& work);         // the actions `rm` and `prune`
 Result<JobReport> set_pinned(const Work& work);        // the actions `pin` and `unpin`

@@ -45,6 +45,7 @@ Error restic_failure(const std::string& errors) {
   if (has("config: no such file") || (has("unable to open config file") &&
                                       (has("file does not exist") || has("key does not exist"))))
     return {ErrorKind::not_found, "the manager finds no repository at that location"};
+  if (has("repository contains errors")) return {ErrorKind::invalid, "the repository is damaged"};
   // The first line mostly has the cause, such as a message of ssh.
   std::string reason;
   for (std::string line : model::split(errors, '\n')) {
@@ -61,6 +62,7 @@ Error restic_failure(const std::string& errors) {
   }
   // An SFTP server has only this one code for a full disk.
   if (has("SSH_FX_FAILURE")) reason += "; if its disk is full, make room with `skep backup rm`";
+  if (has("verification failed")) reason += "; run `skep backup check --read-data`";
   return {ErrorKind::unavailable,
           reason.empty() ? "restic gave no answer" : "restic says: " + model::printable(reason)};
 }

@@ -3,7 +3,7 @@
 // Credentials reach restic through its environment and through files in memory, never through its
 // arguments. restic is interrupted when the thread that started it ends, and then removes its lock.
 // All calls block. An error is one sentence with restic's reason, and is `exhausted` if the
-// repository is full.
+// repository is full, or `invalid` if a check has found damage.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

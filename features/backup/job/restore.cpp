@@ -102,6 +102,11 @@ class RestoreRun {
     tell("Using backup " + backup_.id + " of " + second_text(merge_.manifest.time) + ".");
     tell_of_old_copies();
     for (const std::string& note : plan_.notes) tell("Note: " + note + ".");
+    SKEP_TRY_ASSIGN(const std::vector<RestoreMark> marks, read_marks());
+    for (const RestoreMark& one : marks) {
+      if (one.options == options_to_repeat())
+        interrupted_.insert(one.volumes.begin(), one.volumes.end());
+    }
     for (const Target& target : plan_.targets) SKEP_TRY(check(target));
     SKEP_TRY_ASSIGN(const Settings settings,
                     work_.daemon.get(kBackupsPath).and_then(&decode<Settings>));
@@ -117,12 +122,18 @@ class RestoreRun {
     if (!request_.dry_run && !settings.is_on)
       tell("The backup settings aren't restored. Unless this is a drill, run `skep backup init`.");
     std::ranges::copy(plan_.left_out, std::back_inserter(report_.left_out));
+    if (!report_.left_out.empty() && std::ranges::any_of(restored_, &model::names_a_bind))
+      tell("Note: to keep the restored folders when you repeat this command, add --skip-existing.");
     return report_;
   }
 
  private:
   const Copy& copy_of(const Target& target) const {
     return merge_.manifest.entries.at(target.entry).copy;
+  }
+
+  Result<std::vector<RestoreMark>> read_marks() const {
+    return work_.daemon.get(kMarksPath).and_then(&decode<std::vector<RestoreMark>>);
   }
 
   // Asks skepd for the plan. If `merge_` has the filled targets, has skepd make its writes.
@@ -203,6 +214,7 @@ class RestoreRun {
     }
     refill.query += "&like=" + cli::url_escape(cli::compact(like));
     if (target.is_file) refill.query += "&file=1";
+    if (!target.outer_bind.empty()) refill.query += "&outer=" + cli::url_escape(target.outer_bind);
     const bool replaces = request_.existing == Existing::replace;
     const std::string query = refill.query;
     if (replaces || target.overlaps) refill.query += "&replace=1";
@@ -220,8 +232,14 @@ class RestoreRun {
 
   Status keep_existing(const Target& target, const cli::VolumeSite& site) {
     const Json present = parse_json<Json>(site.settings);
-    const bool is_done =
+    // A folder has no label. The same command has found it empty, and no task has started since.
+    const bool is_resumed = interrupted_.contains(target.name);
+    const bool has_label =
         cli::text_at(present, std::string("/Labels/") + kRestoredLabel) == copy_of(target).snapshot;
+    // Whoever asks for one volume again wants its files back, which its service may have changed.
+    const bool is_done = model::names_a_bind(target.name)
+                             ? is_resumed
+                             : has_label && (is_resumed || request_.wish.volume.empty());
     // The spare copy that a move has left behind may be months older than the backup.
     const bool is_spare = site.kind == cli::VolumeSite::Kind::spare;
     if (is_spare || (!is_done && request_.existing != Existing::skip)) {
@@ -230,7 +248,8 @@ class RestoreRun {
                       (is_spare ? "" : ", or --skip-existing to use it as it is"));
     }
     if (is_done) restored_.insert(target.name);
-    tell("Keeping " + target.title() + (is_done ? ", which was restored before." : "."));
+    tell("Keeping " + target.title() +
+         (is_done ? ", which was restored before; --replace fills it again." : "."));
     return {};
   }
 
@@ -278,8 +297,11 @@ class RestoreRun {
   // The options that choose the same backup and volumes again.
   std::string options_to_repeat() const {
     const RestoreWish& wish = request_.wish;
-    if (!wish.stack.empty()) return "--backup " + backup_.id + " --stack " + wish.stack;
-    return "--backup " + backup_.id + (wish.volume.empty() ? " --all" : " --volume " + wish.volume);
+    const char* const kFlags[] = {"", " --replace", " --skip-existing"};  // for each Existing
+    const std::string what = !wish.stack.empty()   ? " --stack " + wish.stack
+                             : wish.volume.empty() ? " --all"
+                                                   : " --volume " + wish.volume;
+    return "--backup " + backup_.id + what + kFlags[static_cast<size_t>(request_.existing)];
   }
 
   // Keeps tasks from starting on `names`. Returns the mark's id.
@@ -320,8 +342,7 @@ class RestoreRun {
     }
     // NAME@NODE restores only one of the volumes of that name.
     const bool is_one_copy = request_.wish.volume.find('@') != std::string::npos;
-    SKEP_TRY_ASSIGN(const auto marks,
-                    work_.daemon.get(kMarksPath).and_then(&decode<std::vector<RestoreMark>>));
+    SKEP_TRY_ASSIGN(const auto marks, read_marks());
     for (const RestoreMark& one : marks) {
       const bool is_covered = (!is_one_copy || one.options == options_to_repeat()) &&
                               std::ranges::all_of(one.volumes, [&](const auto& name) {
@@ -350,8 +371,7 @@ class RestoreRun {
       for (const Refill& one : refills_) names.insert(one.target.name);
       // This comes first, because an interrupted job can't say it.
       tell("Note: " + unfinished_restore_advice(options_to_repeat()) + ".");
-      SKEP_TRY_ASSIGN(const auto earlier,
-                      work_.daemon.get(kMarksPath).and_then(&decode<std::vector<RestoreMark>>));
+      SKEP_TRY_ASSIGN(const auto earlier, read_marks());
       SKEP_TRY_ASSIGN(own_mark, mark(names));
       // The same mark of an interrupted restore may guard a mix, so it ends only when all is filled.
       if (std::ranges::count(earlier, own_mark, &RestoreMark::id) > 0) own_mark.clear();
@@ -389,7 +409,8 @@ class RestoreRun {
   std::vector<Refill> refills_;
   std::vector<cli::VolumeLease> leases_;
   std::set<std::pair<std::string, model::NodeId>> leased_;
-  std::set<std::string> restored_;  // the names of the targets that have this backup's data
+  std::set<std::string> restored_;     // the names of the targets that have this backup's data
+  std::set<std::string> interrupted_;  // the names that the same command has marked before
   JobReport report_;
 };
 

@@ -240,7 +240,8 @@ class BackupRun {
       }
       reading.capture = &captures.at(node);
       const CaptureRequest request{CaptureRequest::Op::add, reading.name,
-                                   reading.lease ? reading.lease->id() : "", item.method};
+                                   reading.lease ? reading.lease->id() : "", item.method,
+                                   step.outer_bind};
       SKEP_TRY_ASSIGN(found, reading.capture->add(request, item.title()));
     }
     if (found.type == CaptureNote::Type::missing || found.type == CaptureNote::Type::special) {
@@ -488,6 +489,8 @@ class BackupRun {
     Manifest manifest = make_manifest(plan_, outcomes_, previous);
     manifest.cluster = work_.job.cluster;
     manifest.time = cli::now();
+    if (!catalog->damage_marks.empty())
+      manifest.failures.push_back({"data that is in damaged blocks", kDamageAdvice});
     SKEP_TRY_ASSIGN(Restic::Words paths, image_folders(manifest));
     const size_t images = paths.size();
     paths.push_back("cluster.snapshot");

@@ -7,6 +7,7 @@
 
 #include <algorithm>
 
+#include "core/base/text.hpp"
 #include "core/orchestrator/restart.hpp"
 #include "core/rules/features.hpp"
 #include "core/rules/modes.hpp"
@@ -126,8 +127,10 @@ void add_declared(const store::View& view, Holdings& all, const model::Service& 
   if (std::ranges::none_of(mounts, &model::Mount::is_volume)) return;
   const auto add_cluster_volume = [&](const std::string& name, const model::Mount& mount) {
     if (!store::volume_named(view, name)) return;
-    const ServiceMount own{service.name, 0, model::stack_name(spec->labels), mount.source,
-                           mount.target};
+    ServiceMount own{service.name, 0, model::stack_name(spec->labels), mount.source};
+    for (const model::Mount& one : mounts) {
+      if (one.source == mount.source) model::append_item(own.target, ",", one.target);
+    }
     add_item(view, all, {.name = name, .kind = Item::Kind::cluster, .mounts = {own}});
   };
   const uint64_t first = service.job ? 0 : 1;
@@ -209,6 +212,13 @@ std::vector<Holding> holdings(const store::View& view) {
     list.push_back(std::move(one.second));
   }
   return list;
+}
+
+std::string outer_bind(const store::View& view, const std::string& name) {
+  for (size_t end = name.find('/', 1); end != name.npos; end = name.find('/', end + 1)) {
+    if (!store::records_named(view, name.substr(0, end)).empty()) return name.substr(0, end);
+  }
+  return "";
 }
 
 bool is_still_mounted(const store::View& view, const ServiceMount& mount) {

@@ -54,6 +54,10 @@ struct Holding {
 // Lists the items by key. Reads all records, claims, services and cluster volumes.
 std::vector<Holding> holdings(const store::View& view);
 
+// The outermost recorded bind of any node that is above the path `name`; "" if there is none. A
+// container may have put symbolic links there.
+std::string outer_bind(const store::View& view, const std::string& name);
+
 // Whether the service of `mount` exists, and its next task would mount the same source.
 bool is_still_mounted(const store::View& view, const model::ServiceMount& mount);
 

@@ -28,15 +28,18 @@ Status validate_exclusions(const std::string& value) {
 
 Choice choice_of(const model::ServiceMount& mount, const std::string& name) {
   const model::Task task{.service_name = mount.service, .slot = mount.slot};
-  for (const std::string& path :
-       model::split(model::label_value(mount.labels, kExcludeLabel), ',')) {
-    if (!path.starts_with('/')) continue;
-    // The managers know the path of an image's own volume only from its name.
-    if (mount.target.empty()
-            ? name == model::anonymous_volume_name(model::anonymous_volume_prefix(task), path)
-            : model::clean_path(mount.target) == model::clean_path(path))
-      return {Method::off};
-  }
+  const std::vector<std::string> paths =
+      model::split(model::label_value(mount.labels, kExcludeLabel), ',');
+  const auto is_excluded = [&](const std::string& target) {
+    return std::ranges::any_of(paths, [&](const std::string& path) {
+      if (!path.starts_with('/')) return false;
+      // The managers know the path of an image's own volume only from its name.
+      return target.empty()
+                 ? name == model::anonymous_volume_name(model::anonymous_volume_prefix(task), path)
+                 : model::clean_path(target) == model::clean_path(path);
+    });
+  };
+  if (std::ranges::all_of(model::split(mount.target, ','), is_excluded)) return {Method::off};
   return parse_choice(model::label_value(mount.labels, kBackupLabel)).value_or(Choice());
 }
 

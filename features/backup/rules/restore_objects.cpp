@@ -177,6 +177,9 @@ void RestoreObjects::finish(model::IdSource& ids) {
     if (!result) plan_.leave_out(what + ": " + result.error().message);
     return !result;
   };
+  std::erase_if(plan_.images, [&](const model::StoredImage& image) {
+    return fails("image " + image.name, requests::add_stored_image(draft, image));
+  });
   std::erase_if(plan_.networks, [&](const model::NetworkSpec& spec) {
     return fails("network " + spec.name + ", which you must create yourself",
                  requests::create_network(draft, spec, ids));

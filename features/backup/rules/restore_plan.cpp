@@ -174,6 +174,11 @@ class RestorePlanner {
                   .is_file = copy.is_file && model::names_a_bind(item.name)};
     if (!item.driver && !copy.size_option.empty()) target.driver.options["size"] = copy.size_option;
     target.labels.insert(copy.volume_labels.begin(), copy.volume_labels.end());
+    for (const std::string& outer :
+         {outer_bind(saved_, target.name), outer_bind(view_, target.name)}) {
+      if (target.outer_bind.empty() || (!outer.empty() && outer < target.outer_bind))
+        target.outer_bind = outer;
+    }
     return target;
   }
 
@@ -245,8 +250,12 @@ class RestorePlanner {
     SKEP_TRY(model::validate_volume_name(parts.size() > 2 ? wish_.as : parts[0]));
     Target target{.entry = wanted.front(), .name = parts[0]};
     if (!store::volume_named(view_, target.name)) {
+      auto rows = store::records_named(view_, target.name);
+      std::erase_if(rows, [&](const auto& row) { return store::is_lost(view_, *row); });
+      const bool is_ambiguous = rows.size() > 1 && !rows[0]->shared;
+      const model::NodeId home = rows.empty() ? home_of(item) : rows[0]->node;
       const NodeRow node = parts.size() == 1
-                               ? substitutes_.node_for(home_of(item))
+                               ? (is_ambiguous ? nullptr : substitutes_.node_for(home))
                                : view_.first<model::Node>([&](const model::Node& one) {
                                    return one.is_ready() && one.description.hostname == parts[1];
                                  });
@@ -255,6 +264,14 @@ class RestorePlanner {
                     "name a node that is ready for the copy, as in --as " + parts[0] + "@NODE");
       target.node = node->id;
       target.hostname = node->description.hostname;
+      for (const store::Row<model::VolumeRecord>& row : rows) {
+        if (row->node != node->id && !row->shared) continue;
+        if (row->node != node->id && !store::is_silent(view_, row->node))
+          target.other_nodes.push_back(row->node);
+        for (const ServiceMount& mount : row->mounts) {
+          if (is_still_mounted(view_, mount)) target.services.push_back(mount.service);
+        }
+      }
     }
     plan_.targets.push_back(std::move(target));
     return std::move(plan_);
@@ -457,8 +474,9 @@ class RestorePlanner {
     const store::Row<VolumeClaim> present = view_.get(data.id);
     const model::NodeId home = present ? present->node : data.node;
     const NodeRow node = substitutes_.node_for(home);
-    // A bind that ties no replica may be a folder for logs, or one that a program keeps in sync.
-    const bool is_loose_bind = !data.id && model::names_a_bind(data.volume);
+    // A bind without a claim or a label may be a folder for logs, or one that a program keeps in sync.
+    const bool is_loose_bind =
+        !data.id && model::names_a_bind(data.volume) && !model::guards_data(spec.labels);
     if ((node && node->id == home) || is_loose_bind) {
       if (!may_start_empty(saved_, data))
         plan_.note(

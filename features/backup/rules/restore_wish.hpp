@@ -33,6 +33,7 @@ struct Target {
   bool overlaps = false;
   std::vector<model::NodeId> other_nodes{};  // whose tasks mount the same share, and must stop
   std::vector<std::string> services{};       // that exist in this cluster, and mount it
+  std::string outer_bind{};                  // see outer_bind()
 
   // "volume data on node2".
   std::string title() const;

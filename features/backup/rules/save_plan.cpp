@@ -43,10 +43,12 @@ class SavePlanner {
     for (const model::NodeId node :
          item.kind == Item::Kind::cluster ? std::vector<model::NodeId>(1) : holding.nodes)
       std::ranges::copy(users_[{item.name, node}], std::back_inserter(tasks));
+    if (model::names_a_bind(item.name)) tasks = users_of_bind(item);
     Step step{.item = item,
               .reader = item.node,
               .may_be_absent = !holding.is_confirmed,
-              .is_lost = holding.is_lost};
+              .is_lost = holding.is_lost,
+              .outer_bind = outer_bind(view_, item.name)};
     if (item.kind == Item::Kind::shared) choose_reader(holding, tasks, step);
     for (const model::ServiceMount& mount : item.mounts) add_commands(mount, tasks, step);
     if (const std::string why = obstacle(holding); !why.empty()) {
@@ -86,6 +88,15 @@ class SavePlanner {
   store::Row<model::ServiceSpec> spec_of(const model::ServiceMount& mount) const {
     return is_still_mounted(view_, mount) ? view_.spec_of(*view_.service_by_name(mount.service))
                                           : nullptr;
+  }
+
+  // Also those that only read it, or that bind something inside it.
+  Tasks users_of_bind(const Item& item) const {
+    Tasks tasks;
+    view_.each_task_of_node(item.node, [&](const store::Row<model::Task>& task) {
+      if (!task->ended() && store::mounts_volume(view_, *task, item.name)) tasks.push_back(task);
+    });
+    return tasks;
   }
 
   bool is_global_here(const model::ServiceMount& mount) const {

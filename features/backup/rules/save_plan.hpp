@@ -32,7 +32,8 @@ struct Step {
   bool is_mounted_anew = false;
   // A label asks for a command, but no replica has the item any more, so its dump is an old one.
   bool has_old_dump = false;
-  bool needs_dump = false;  // it is the data of a service that is scaled to 0, and not a leftover
+  bool needs_dump = false;   // it is the data of a service that is scaled to 0, and not a leftover
+  std::string outer_bind{};  // see outer_bind()
 };
 
 // Items that are read as they were at one time, such as a database's files and its log.

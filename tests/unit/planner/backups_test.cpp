@@ -226,6 +226,48 @@ TEST_CASE_METHOD(BackupWorld, "only a manager's word makes a driver's volumes sh
   CHECK(store::storage_of(store(), {"mine"}, {{"skep.shared", "false"}}) == model::Storage::local);
 }
 
+TEST_CASE_METHOD(BackupWorld, "one service's label doesn't make another's local volume a share") {
+  const model::VolumeDriverConfig disk{"local", {{"device", "/dev/sdb"}}};
+  const bool is_plain = GENERATE(true, false);
+  model::ServiceSpec db = database("pause");
+  if (!is_plain) db.task.container.mounts[0].volume.emplace().driver = disk;
+  const model::ServiceId id = start(db);
+  const model::VolumeRecordId row = model::record_id(tasks(id).at(0)->node, "data");
+  model::ServiceSpec other = db;
+  other.name = "other";
+  other.mode = model::Global();
+  std::optional<model::VolumeOptions>& options = other.task.container.mounts[0].volume;
+  options = options.value_or(model::VolumeOptions());
+  options->labels["skep.shared"] = "true";
+  start(other);
+  CHECK(!store().get(row)->shared);
+  db.task.container.mounts = other.task.container.mounts;
+  REQUIRE(update(id, db));
+  agents_obey();
+  CHECK(store().get(row)->shared == !is_plain);
+}
+
+TEST_CASE_METHOD(BackupWorld, "a volume is saved unless each of its paths is excluded") {
+  model::ServiceSpec db = database("pause");
+  db.task.container.mounts.push_back({.source = "data", .target = "/rows"});
+  db.labels["skep.backup.exclude"] = "/data";
+  const model::ServiceId id = start(db);
+  CHECK(steps().size() == 1);
+  db.labels["skep.backup.exclude"] = "/data,/rows";
+  REQUIRE(update(id, db));
+  CHECK(steps().empty());
+}
+
+TEST_CASE_METHOD(BackupWorld, "a task that is stopping doesn't bring a forgotten volume back") {
+  const model::ServiceId id = start(database("pause"));
+  const model::VolumeNews removed{model::VolumeNews::Kind::removed,
+                                  {.name = "data", .node = tasks(id).at(0)->node}};
+  REQUIRE(remove(id));
+  REQUIRE(ask(requests::note_volume, removed));
+  agents_obey();
+  CHECK(steps().empty());
+}
+
 TEST_CASE_METHOD(BackupWorld, "an ended task's history doesn't bring a removed volume back") {
   const model::ServiceId id = start(database("pause"));
   const model::VolumeNews removed{model::VolumeNews::Kind::removed,
