@@ -366,7 +366,7 @@ Result<int> forget_volume(const Daemon& daemon, const std::string& argument) {
   for (const Json& row : list) {
     SKEP_TRY(daemon.del(path + "&node=" + text_at(row, "/Node")));
     say("Forgot " + name + " of " + text_at(row, "/Hostname") +
-        ". No file was deleted, and later backups won't have it.");
+        ". No file was deleted. Later backups have it only if a service mounts it there.");
   }
   return 0;
 }

@@ -377,9 +377,13 @@ Status note_volume(store::Draft& draft, const model::VolumeNews& news) {
       return {};
     }
     for (const store::Row<model::Task>& task : store::tasks_using(draft, row)) {
-      if (task->wanted() && !store::is_silent(draft, row.node))
+      if (!task->wanted() || store::is_silent(draft, row.node)) continue;
+      if (row.state != VolumeRecord::State::gone)
         return fail(ErrorKind::conflict, "service " + task->service_name + " uses " + row.name +
                                              " on " + row.hostname + "; remove that mount first");
+      row.state = VolumeRecord::State::confirmed;  // only the lost data is given up
+      draft.put(std::move(row));
+      return {};
     }
     draft.erase(id);
     return {};

@@ -103,6 +103,7 @@ bool may_be_local(const Mount& mount) {
 
 bool is_data_path(const std::string& path) {
   const std::string folder = path + "/";
+  if (folder.starts_with("/run/media/")) return true;  // where disks are mounted
   return path != "/" && !path.ends_with(".sock") &&
          std::ranges::none_of(kSystemPaths,
                               [&](std::string_view system) { return folder.starts_with(system); });

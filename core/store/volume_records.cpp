@@ -119,6 +119,7 @@ model::Labels labels_of(const model::ServiceSpec& spec, const model::ServiceMoun
   model::Labels labels;
   if (present && present->volume) labels = model::data_labels_in(present->volume->labels);
   if (!present && !mount.target.empty()) labels = mount.labels;
+  if (!present && model::guards_data(labels)) return labels;
   labels.merge(model::data_labels_in(spec.labels));
   return labels;
 }

@@ -3,8 +3,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/store/volumes.hpp"
 
+#include "core/model/volume_record.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/mounts.hpp"
+#include "core/rules/volume_devices.hpp"
 #include "core/rules/volume_steps.hpp"
 
 namespace skep::store {
@@ -107,17 +109,26 @@ bool mounts_any_volume(const View& view, const model::Task& task,
   };
   const Row<model::ServiceSpec> spec = view.spec_of(task);
   const Row<model::Node> node = view.node(task.node ? task.node : task.slot.node);
+  // The node's folder behind a bind or a volume, or "".
+  const auto folder_of = [&](const std::string& name) {
+    if (model::names_a_bind(name)) return model::clean_path(name);
+    const Row<model::VolumeRecord> record =
+        node ? view.get(model::record_id(node->id, name)) : nullptr;
+    return record && record->driver ? model::bound_folder(*record->driver) : "";
+  };
+  const auto uses = [&](const model::Mount& mount) {
+    if (mount.type == model::MountType::tmpfs) return false;
+    const std::string name = model::mount_text(mount.source, task, *spec, node.get());
+    if (is_named(name)) return true;
+    // To replace a folder also replaces what is bound from inside it.
+    const std::string path = folder_of(name);
+    return !path.empty() && std::ranges::any_of(names, [&](const std::string& one) {
+      return model::is_in_folder(path, folder_of(one));
+    });
+  };
   return std::ranges::any_of(task.volumes, is_named, &model::TaskVolume::name) ||
          !model::anonymous_volumes_among(task, *spec, names).empty() ||
-         std::ranges::any_of(spec->task.container.mounts, [&](const model::Mount& mount) {
-           if (mount.type == model::MountType::tmpfs) return false;
-           const std::string name = model::mount_text(mount.source, task, *spec, node.get());
-           if (!model::names_a_bind(name)) return is_named(name);
-           // To replace a folder also replaces what is bound from inside it.
-           const std::string path = model::clean_path(name) + "/";
-           return std::ranges::any_of(
-               names, [&](const std::string& one) { return path.starts_with(one + "/"); });
-         });
+         std::ranges::any_of(spec->task.container.mounts, uses);
 }
 
 Status check_new_volume_name(const View& view, const std::string& name) {

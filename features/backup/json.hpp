@@ -88,7 +88,6 @@ void fields(auto& field, Is<Step> auto& value) {
   field("Obstacle", value.obstacle);
   field("MayClear", value.may_clear);
   field("MayBeAbsent", value.may_be_absent);
-  field("IsLost", value.is_lost);
   field("IsMountedAnew", value.is_mounted_anew);
   field("HasOldDump", value.has_old_dump);
   field("NeedsDump", value.needs_dump);
@@ -212,7 +211,6 @@ void fields(auto& field, Is<JobReport> auto& value) {
   field("Run", value.run);
   field("Pauses", value.pauses);
   field("Gone", value.gone);
-  field("Found", value.found);
   field("Copies", value.copies);
   field("LastComplete", value.last_complete);
   field("LeftOut", value.left_out);

@@ -57,7 +57,6 @@ struct JobReport {
   std::optional<model::BackupRun> run{};     // run: the backup that it has left, without times
   std::vector<model::BackupPause> pauses{};  // run
   std::vector<Item> gone{};                  // run: the items that their nodes no longer have
-  std::vector<Item> found{};                 // run: those that were gone, and are back
   std::optional<std::vector<model::BackupCopy>> copies{};  // run, rm: those of the newest backup
   std::optional<model::WallTime> last_complete{};  // rm: the time of the newest complete backup
   std::vector<std::string> left_out{};             // restore: see RestorePlan

@@ -9,7 +9,7 @@
 //   fail NAME                         its tasks fail
 //   drain N | activate N | lose N     changes a node; also `regain N`, `destroy N`, `rename N NAME`
 //   label N KEY=VALUE                 sets a node's only label
-//   move VOLUME FROM TO               as `skep volume move`; `rm VOLUME N` as `volume rm` or `forget`
+//   move VOLUME FROM TO               as `skep volume move`; also `rm VOLUME N` and `forget VOLUME N`
 //   delete VOLUME N                   the volume is removed on its node, behind the managers' back
 //   new-cluster N PREFIX              all machines are lost
 //   record | disks | plan | status    show the rows, the true data, the moments, the problems
@@ -93,7 +93,7 @@ class BackupScript {
       return world().ask(requests::remove_node, world().node(index(1)), /*force=*/true,
                          world().now());
     if (verb == "move") return machines_->move(place(), world().node(index(3))).map([](auto) {});
-    if (verb == "rm") return machines_->remove(place(), /*keeps_files=*/false);
+    if (verb == "rm" || verb == "forget") return machines_->remove(place(), verb == "forget");
     if (verb == "restore") return restore(words);
     const std::map<std::string, std::function<void()>> others = {
         {"fail", [&] { fail_tasks(service()); }},

@@ -11,6 +11,7 @@
 
 #include "core/planner/module.hpp"
 #include "core/rules/features.hpp"
+#include "core/rules/volume_devices.hpp"
 #include "core/store/volume_records.hpp"
 #include "core/store/volumes.hpp"
 
@@ -48,9 +49,15 @@ VolumeRecord merged(const store::View& view, const VolumeRecord& stored,
   const bool has_local_data = !row.shared && row.state != RecordState::expected;
   const bool has_label = assigned.labels.contains(std::string(model::kSharedLabel));
   const bool is_relabelled = has_label && row.driver == assigned.driver;
-  if (assigned.driver &&
-      (!has_local_data || ((is_relabelled || !assigned.shared || row.state == RecordState::gone) &&
-                           others_agree(view, row, assigned)))) {
+  // Nor does it switch to another share.
+  const bool has_other_share =
+      row.shared && row.state == RecordState::confirmed && row.driver && assigned.driver &&
+      assigned.shared &&
+      model::share_address(*row.driver) != model::share_address(*assigned.driver);
+  const bool may_change =
+      has_local_data ? (is_relabelled || !assigned.shared) && others_agree(view, row, assigned)
+                     : !has_other_share;
+  if (assigned.driver && may_change) {
     row.driver = assigned.driver;
     if (has_label)
       row.labels.insert_or_assign(std::string(model::kSharedLabel),
@@ -67,8 +74,11 @@ VolumeRecord merged(const store::View& view, const VolumeRecord& stored,
     *own = std::move(mount);
     return row;
   }
-  std::erase_if(row.mounts,
-                [&](const ServiceMount& other) { return !view.service_by_name(other.service); });
+  // What a removed service has asked for its data holds until another asks for the same.
+  std::erase_if(row.mounts, [&](const ServiceMount& other) {
+    return !view.service_by_name(other.service) &&
+           (!model::guards_data(other.labels) || model::guards_data(mount.labels));
+  });
   row.mounts.push_back(std::move(mount));
   return row;
 }
@@ -119,7 +129,8 @@ void confirm(store::Draft& draft, const Seen& seen, const VolumeRecord& assigned
   const bool is_named_by_node =
       !source.empty() && model::mount_text(source, task, *draft.spec_of(task), nullptr).empty();
   if (is_named_by_node && seen.had_started) return;
-  row.state = RecordState::confirmed;
+  // A task makes an empty volume in place of one that is gone, so only a person ends that state.
+  if (row.state == RecordState::expected) row.state = RecordState::confirmed;
   row.reported_shared = std::ranges::any_of(task.status.nonlocal_volumes, [&](const auto& name) {
     return name == row.name || name == source;
   });
@@ -165,7 +176,7 @@ void record_volumes(store::Draft& draft, const Seen& seen) {
   }
 }
 
-// Writes down the labels that a removed service had last.
+// Writes down a service's labels, for the time when it is removed or no longer has the mount.
 void keep_labels(store::Draft& draft, const model::ServiceSpec& spec) {
   for (const auto& stored : draft.tagged<VolumeRecord>(store::mounted_by_tag(spec.name))) {
     VolumeRecord row = *stored;
@@ -211,7 +222,15 @@ class VolumeRecords final : public Module {
   }
 
   void on_service(const store::View& view, const Change<model::Service>& change) override {
-    if (!change.after) removed_services_.push_back(view.spec_of(*change.before));
+    const store::Row<model::ServiceSpec> before =
+        change.before ? view.spec_of(*change.before) : nullptr;
+    if (!before) return;
+    const store::Row<model::ServiceSpec> last = change.after ? view.spec_of(*change.after) : before;
+    if (!change.after ||
+        (last != before &&
+         (model::data_labels_in(last->labels) != model::data_labels_in(before->labels) ||
+          last->task.container.mounts != before->task.container.mounts)))
+      changed_specs_.push_back(last);
   }
 
   void on_node(const store::View&, const Change<model::Node>& change) override {
@@ -219,9 +238,7 @@ class VolumeRecords final : public Module {
   }
 
   void decide(store::Draft& draft, model::WallTime, Batch& batch) override {
-    for (const auto& spec : std::exchange(removed_services_, {})) {
-      if (spec) keep_labels(draft, *spec);
-    }
+    for (const auto& spec : std::exchange(changed_specs_, {})) keep_labels(draft, *spec);
     for (const auto& one : std::exchange(due_, {})) record_volumes(draft, one.second);
     for (const model::NodeId node : std::exchange(removed_nodes_, {})) drop_unguarded(draft, node);
     budgeted_.work_off(draft, batch, [&](model::TaskId id, store::Budget& budget) {
@@ -248,7 +265,7 @@ class VolumeRecords final : public Module {
   std::map<model::TaskId, Seen> due_;  // with the rows, because an ended task may be erased
   DueSet<model::TaskId> budgeted_;
   std::set<model::TaskId> starting_;  // those of `budgeted_` that hadn't started before
-  std::vector<store::Row<model::ServiceSpec>> removed_services_;
+  std::vector<store::Row<model::ServiceSpec>> changed_specs_;
   std::vector<model::NodeId> removed_nodes_;
 };
 

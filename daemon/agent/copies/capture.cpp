@@ -107,7 +107,8 @@ class NodeCopies::Capture final : public VolumeCapture {
       found.settings = {volume->name, volume->driver, volume->options, volume->labels};
     }
     found.type = record.part.empty() || record.part == "." ? Type::folder : Type::file;
-    SKEP_CO_TRY_ASSIGN(const std::string path, co_await copies_.mount(record, Access::read));
+    SKEP_CO_TRY_ASSIGN(const std::string path,
+                       co_await copies_.mount_for(part.copy, record, Access::read));
     const std::string spool = part.is_live() ? "" : node_.options.data_dir;
     SKEP_CO_TRY(
         part.process.start({node_.options.archive_program, "capture", path, spool, record.part}));

@@ -11,6 +11,7 @@
 #include "core/base/text.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/mounts.hpp"
+#include "core/rules/volume_devices.hpp"
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/standalone/standalone_container.hpp"
@@ -41,11 +42,6 @@ constexpr char kRecordSuffix[] = ".json";
 
 bool excludes_users(VolumeUsers users) {
   return users >= VolumeUsers::refuse;
-}
-
-// Whether `path` is `folder`, or lies below it.
-bool is_within(const std::string& path, const std::string& folder) {
-  return folder == "/" || (path + "/").starts_with(folder + "/");
 }
 
 // Returns why the running container `user` prevents a backup or restore of its volume, as text to
@@ -140,36 +136,52 @@ asio::awaitable<Result<std::pair<archiver::Head, std::string>>> NodeCopies::reso
   co_return std::pair(*found, process.payload());
 }
 
-asio::awaitable<Result<archiver::PathType>> NodeCopies::locate(const VolumeCopy& copy,
-                                                               CopyRecord& record,
-                                                               archiver::PathType wanted) {
-  using enum archiver::PathType;
-  SKEP_CO_TRY_ASSIGN(const auto resolved, co_await resolve(record.volume));
+std::string NodeCopies::folder_of(const std::string& name) const {
+  if (model::names_a_bind(name)) return model::clean_path(name);
+  const Result<Volume> volume = node_.volumes.find(name);
+  return volume ? model::bound_folder({volume->driver, volume->options}) : "";
+}
+
+asio::awaitable<Result<std::pair<archiver::Head, std::string>>> NodeCopies::admit(
+    const VolumeCopy& copy, std::string given, Access access) {
+  SKEP_CO_TRY_ASSIGN(const auto resolved, co_await resolve(given));
   const auto& [found, path] = resolved;
-  if (is_within(node_.options.data_dir, path))
+  if (model::is_in_folder(node_.options.data_dir, path))
     co_return fail(ErrorKind::denied, "it contains skep's own data");
   // A container may have put a link into its bind, to have another folder read or replaced.
-  std::string outer = record.volume;
+  std::string outer = given;
   const auto widen = [&](const std::string& folder) {
-    if (model::names_a_bind(folder) && is_within(outer, model::clean_path(folder)))
+    if (model::names_a_bind(folder) && model::is_in_folder(outer, model::clean_path(folder)))
       outer = model::clean_path(folder);
   };
   widen(copy.outer_bind);
   for (const auto& container : node_.table.list()) {
     for (const ContainerMount& mount : container->mounts) {
-      if (mount.type == model::MountType::bind && !mount.read_only) widen(mount.source);
+      if (!mount.read_only)
+        widen(folder_of(mount.type == model::MountType::bind ? mount.source : mount.name));
     }
   }
-  if (path != record.volume && outer != record.volume) {
+  if (path != given && outer != given) {
     SKEP_CO_TRY_ASSIGN(const auto top, co_await resolve(outer));
-    if (path != model::clean_path(top.second + "/" + record.volume.substr(outer.size())))
+    if (path != model::clean_path(top.second + "/" + given.substr(outer.size())))
       co_return fail(ErrorKind::denied,
                      "its path has a symbolic link in " + outer +
                          ", which a container may have made; mount the link's target instead");
   }
-  if (wanted != missing && found.has_data)
+  if (access == Access::write && found.has_data)
     co_return fail(ErrorKind::precondition,
                    "another file system is mounted inside it; unmount that, or restore with --as");
+  co_return resolved;
+}
+
+asio::awaitable<Result<archiver::PathType>> NodeCopies::locate(const VolumeCopy& copy,
+                                                               CopyRecord& record,
+                                                               archiver::PathType wanted) {
+  using enum archiver::PathType;
+  SKEP_CO_TRY_ASSIGN(
+      const auto resolved,
+      co_await admit(copy, record.volume, wanted == missing ? Access::read : Access::write));
+  const auto& [found, path] = resolved;
   const archiver::PathType type = found.type == missing ? wanted : found.type;
   const size_t slash = path.rfind('/');
   if (type == folder || type == file) {
@@ -186,7 +198,7 @@ asio::awaitable<Status> NodeCopies::read(const VolumeCopy& copy, CopyRecord& rec
   } else if (copy.lease.empty()) {
     SKEP_CO_TRY(node_.volumes.find(record.volume));  // mounting would make it
   }
-  SKEP_CO_TRY_ASSIGN(const std::string path, co_await mount(record, Access::read));
+  SKEP_CO_TRY_ASSIGN(const std::string path, co_await mount_for(copy, record, Access::read));
   SKEP_CO_TRY(co_await suspend_users(copy, record));
   const model::WallTime since = node_.options.clock();
   const char* action = copy.action == VolumeCopy::Action::measure ? "measure" : "pack";
@@ -259,7 +271,7 @@ asio::awaitable<Result<std::string>> NodeCopies::prepare_target(const VolumeCopy
       co_return fail(ErrorKind::conflict, "it exists there with other options: remove that first");
     may_replace = may_replace || (copy.is_move && volume.labels.contains(kSpareVolumeLabel));
   }
-  SKEP_CO_TRY_ASSIGN(const std::string path, co_await mount(record, Access::write));
+  SKEP_CO_TRY_ASSIGN(const std::string path, co_await mount_for(copy, record, Access::write));
   SKEP_CO_TRY_ASSIGN(const archiver::Head room, co_await tidy(record, path));
   if (room.has_data && !may_replace) {
     co_return fail(ErrorKind::conflict, copy.is_move ? "it has data there: remove that volume first"
@@ -267,6 +279,14 @@ asio::awaitable<Result<std::string>> NodeCopies::prepare_target(const VolumeCopy
   }
   SKEP_CO_TRY(check_room(copy.needs, room));
   co_return path;
+}
+
+asio::awaitable<Result<std::string>> NodeCopies::mount_for(const VolumeCopy& copy,
+                                                           CopyRecord& record, Access access) {
+  const std::string folder = folder_of(record.volume);
+  if (!folder.empty() && !model::names_a_bind(record.volume))
+    SKEP_CO_TRY(co_await admit(copy, folder, access));
+  co_return co_await mount(record, access);
 }
 
 asio::awaitable<Result<std::string>> NodeCopies::mount(CopyRecord& record, Access access) {
@@ -312,11 +332,13 @@ asio::awaitable<Status> NodeCopies::set_spare(std::string volume, bool spare) {
 std::vector<std::shared_ptr<const Container>> NodeCopies::users_of(
     const std::string& volume) const {
   std::vector<std::shared_ptr<const Container>> users = node_.table.list();
+  const std::string folder = folder_of(volume);
   const auto uses = [&](const ContainerMount& mount) {
-    if (!model::names_a_bind(volume)) return mount.name == volume;
+    if (mount.name == volume) return true;
     // A bind of a folder above it doesn't count, or an agent that binds / would use everything.
-    if (!model::names_a_bind(mount.source) || mount.type != model::MountType::bind) return false;
-    return is_within(model::clean_path(mount.source), volume);
+    return !folder.empty() &&
+           model::is_in_folder(
+               folder_of(mount.type == model::MountType::bind ? mount.source : mount.name), folder);
   };
   std::erase_if(users, [&](const auto& row) { return std::ranges::none_of(row->mounts, uses); });
   return users;

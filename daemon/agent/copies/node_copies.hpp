@@ -53,6 +53,7 @@ class NodeCopies final : public VolumeCopies {
   std::set<std::string> holders() const;
 
  private:
+  enum class Access : uint8_t { read, write };
   class Capture;  // capture.cpp
 
   // Waits a few seconds for the volume's previous copy, and adds a record for `copy`. Fails with
@@ -64,6 +65,15 @@ class NodeCopies final : public VolumeCopies {
   // the record's folder and part. Errors: denied for a path that a copy must not touch.
   asio::awaitable<Result<archiver::PathType>> locate(const VolumeCopy& copy, CopyRecord& record,
                                                      archiver::PathType wanted);
+  // Like resolve(), but fails for a path that the copy must not read, or must not replace.
+  asio::awaitable<Result<std::pair<archiver::Head, std::string>>> admit(const VolumeCopy& copy,
+                                                                        std::string given,
+                                                                        Access access);
+  // Like mount(), but first has admit() check a folder that the volume binds.
+  asio::awaitable<Result<std::string>> mount_for(const VolumeCopy& copy, CopyRecord& record,
+                                                 Access access);
+  // The node's folder behind a bind, or behind a volume that binds one. Otherwise "".
+  std::string folder_of(const std::string& name) const;
   // Returns what skep-archive finds at `path`, and that path without links.
   asio::awaitable<Result<std::pair<archiver::Head, std::string>>> resolve(std::string path);
   // The arguments of skep-archive for `action` on the volume that is mounted at `path`.
@@ -74,7 +84,6 @@ class NodeCopies final : public VolumeCopies {
   // Mounts the volume for a restore, and creates it if it is missing. Fails if the volume lacks
   // space, or has data that may not be replaced.
   asio::awaitable<Result<std::string>> prepare_target(const VolumeCopy& copy, CopyRecord& record);
-  enum class Access : uint8_t { read, write };
   // Mounts the volume and returns its path. Idempotent.
   asio::awaitable<Result<std::string>> mount(CopyRecord& record, Access access);
   // Runs the helper program skep-archive to remove the operation's temporary folder from the volume

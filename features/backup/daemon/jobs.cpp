@@ -147,14 +147,11 @@ JobAnswer make_backup(Context& context, model::Backups begun, Exchange* client) 
   } else {
     base::log_warning("backup", "a backup has failed: " + run.failure);
   }
-  using News = model::VolumeNews;
-  std::vector<News> all;
-  for (const Item& one : report.gone)
-    all.push_back({News::Kind::gone, {.name = one.name, .node = one.node}});
-  for (const Item& one : report.found)
-    all.push_back({News::Kind::made, {.name = one.name, .node = one.node}});
-  for (const News& news : all)
+  for (const Item& one : report.gone) {
+    const model::VolumeNews news{model::VolumeNews::Kind::gone,
+                                 {.name = one.name, .node = one.node}};
     std::ignore = co_await context.control.write(news);  // the next backup finds it again
+  }
   // If no try succeeds, advance() records the run as failed.
   for (int tried = 0; tried < kOutcomeTriesMax && owns_run(context, begun.revision); ++tried) {
     if (tried > 0) co_await async::sleep_for(kRetryDelay);

@@ -177,7 +177,8 @@ class RestoreRun {
     for (const Target& target : plan_.targets) {
       const Copy& copy = copy_of(target);
       if (copy.run != backup_.runs[0]) {
-        tell("WARNING: this backup is partial, and its copy of " + target.name + " is from " +
+        tell("WARNING: this backup is partial, and its copy of " +
+             merge_.manifest.entries.at(target.entry).item.name + " is from " +
              second_text(copy.time) + ".");
       } else if (copy.dumped_at && copy.time - copy.dumped_at > std::chrono::hours(1)) {
         tell("Note: the dump in " + target.name + " is from " + second_text(copy.dumped_at) + ".");

@@ -19,6 +19,7 @@
 #include "core/base/text.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/mounts.hpp"
+#include "core/rules/volume_devices.hpp"
 #include "features/backup/job/capture.hpp"
 #include "features/backup/job/repository.hpp"
 #include "features/backup/json.hpp"
@@ -95,7 +96,7 @@ void note_settings(const CaptureNote& found, Copy& copy) {
 Status check_is_share(const Item& item, const CaptureNote& found) {
   const auto identity = [](const model::VolumeDriverConfig& driver) {
     const bool is_local = model::volume_driver_name(driver.name) == model::kLocalVolumeDriver;
-    return std::pair(is_local, model::label_value(driver.options, "device"));
+    return std::pair(is_local, model::share_address(driver));
   };
   if (item.kind != Item::Kind::shared || !item.driver ||
       identity(*item.driver) == identity(found.driver))
@@ -461,7 +462,6 @@ class BackupRun {
         const Outcome::Kind kind = outcomes_.at(step.item.key()).kind;
         const Item place{.name = step.item.name, .node = step.item.node};
         if (place.node && kind == Outcome::Kind::absent) report.gone.push_back(place);
-        if (step.is_lost && kind == Outcome::Kind::saved) report.found.push_back(place);
       }
     }
     for (const std::string& note : manifest.notes) tell("Note: " + note + ".");

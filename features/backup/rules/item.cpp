@@ -13,6 +13,7 @@
 #include "core/rules/modes.hpp"
 #include "core/rules/mounts.hpp"
 #include "core/rules/system_objects.hpp"
+#include "core/rules/volume_devices.hpp"
 #include "core/store/volume_records.hpp"
 #include "core/store/volumes.hpp"
 
@@ -53,7 +54,9 @@ std::optional<model::VolumeDriverConfig> driver_of(const store::View& view,
     const auto service = row.shared ? view.service_by_name(mount.service) : nullptr;
     if (!service) continue;
     for (const VolumeRecord& now : declared_by(view, *service, mount.slot, row.node)) {
-      if (now.name == row.name && now.shared && now.driver) return now.driver;
+      if (now.name == row.name && now.shared && now.driver &&
+          (!row.driver || model::share_address(*now.driver) == model::share_address(*row.driver)))
+        return now.driver;
     }
   }
   return row.driver;
@@ -81,6 +84,12 @@ void add_holders_by_name(const store::View& view, const VolumeRecord& row,
   for (const store::Row<model::Task>& task : store::tasks_using(view, row)) {
     if (task->service == service->id && task->wanted()) slots.insert(task->slot.number);
   }
+  // The node may have been renamed since these started, so their specs no longer give that name.
+  view.each_task_of_node(row.node, [&](const store::Row<model::Task>& task) {
+    if (task->service == service->id && task->wanted() &&
+        task->status.state == model::TaskState::running && task->status.applied_at <= mount.used_at)
+      slots.insert(task->slot.number);
+  });
   for (const uint64_t slot : slots) holders.push_back({mount.service, slot});
 }
 
@@ -180,6 +189,10 @@ std::string Item::key() const {
 std::string Item::title() const {
   return (model::names_a_bind(name) ? "folder " : "volume ") + name +
          (kind == Kind::local ? " of " + hostname : "");
+}
+
+std::string Item::folder() const {
+  return model::names_a_bind(name) ? name : driver ? model::bound_folder(*driver) : "";
 }
 
 std::vector<std::string> Item::services() const {

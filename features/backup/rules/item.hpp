@@ -40,6 +40,8 @@ struct Item {
   // "volume data of node2", "folder /srv/app of node1".
   std::string title() const;
   std::vector<std::string> services() const;
+  // The node's folder that it is, or that it binds. Otherwise "".
+  std::string folder() const;
   bool is_saved() const { return method > Method::off; }
 };
 

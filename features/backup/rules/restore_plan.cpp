@@ -12,6 +12,7 @@
 #include "core/requests/stack_requests.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/mounts.hpp"
+#include "core/rules/volume_devices.hpp"
 #include "core/scheduler/groups.hpp"
 #include "core/store/volume_records.hpp"
 #include "core/store/volumes.hpp"
@@ -46,6 +47,10 @@ bool is_in_use(const store::View& view, const VolumeClaim& claim) {
   if (!service) return true;
   const model::Task task = orchestrator::make_task(*service, claim.slot, {}, {});
   return std::ranges::count(store::slot_volumes(view, task), claim.volume) > 0;
+}
+
+std::string folder_of(const Target& target) {
+  return Item{.name = target.name, .driver = target.driver}.folder();
 }
 
 class RestorePlanner {
@@ -132,7 +137,11 @@ class RestorePlanner {
   NodeRow node_for_share(const Item& item) {
     for (const store::View* state : {&view_, &saved_}) {
       for (const auto& row : store::records_named(*state, item.name)) {
-        if (const NodeRow node = row->shared ? substitutes_.node_for(row->node) : nullptr)
+        const bool is_other =
+            row->driver && item.driver &&
+            model::share_address(*row->driver) != model::share_address(*item.driver);
+        if (const NodeRow node =
+                row->shared && !is_other ? substitutes_.node_for(row->node) : nullptr)
           return node;
       }
     }
@@ -175,7 +184,7 @@ class RestorePlanner {
     if (!item.driver && !copy.size_option.empty()) target.driver.options["size"] = copy.size_option;
     target.labels.insert(copy.volume_labels.begin(), copy.volume_labels.end());
     for (const std::string& outer :
-         {outer_bind(saved_, target.name), outer_bind(view_, target.name)}) {
+         {outer_bind(saved_, folder_of(target)), outer_bind(view_, folder_of(target))}) {
       if (target.outer_bind.empty() || (!outer.empty() && outer < target.outer_bind))
         target.outer_bind = outer;
     }
@@ -189,6 +198,24 @@ class RestorePlanner {
       const model::Mount* bind = spec ? store::mount_in(*spec, mount) : nullptr;
       return bind && model::is_data_bind(*bind);
     });
+  }
+
+  // Names the data of another stack that lies inside the target, and would be replaced with it.
+  std::string foreign_data_in(const Target& target, const Item& item) const {
+    const std::string folder = folder_of(target);
+    if (folder.empty() || wish_.is_whole()) return "";
+    for (const store::Row<model::VolumeRecord>& row : store::records_on(view_, target.node)) {
+      const std::string inner = Item{.name = row->name, .driver = row->driver}.folder();
+      if (inner == folder || !model::is_in_folder(inner, folder)) continue;
+      for (const ServiceMount& mount : row->mounts) {
+        const bool is_own = std::ranges::any_of(item.mounts, [&](const ServiceMount& one) {
+          return one.service == mount.service || (!one.stack.empty() && one.stack == mount.stack);
+        });
+        if (!is_own && is_still_mounted(view_, mount))
+          return inner + " of service " + mount.service;
+      }
+    }
+    return "";
   }
 
   // Gives the entry a target, or says why it has none.
@@ -215,6 +242,9 @@ class RestorePlanner {
     const NodeRow node = is_share ? node_for_share(item) : substitutes_.node_for(home_of(item));
     if (!node) return leave_out(is_share ? "no node is ready" : substitutes_.advice(home_of(item)));
     Target target = target_on(index, *node);
+    if (const std::string inner = foreign_data_in(target, item); !inner.empty())
+      return leave_out("that would also replace " + inner +
+                       "; restore both with --all, or take a copy with --as");
     if (!taken_.emplace(node->id, target.name).second) {
       surplus_.insert(index);
       return leave_out(fmt::format(
@@ -477,14 +507,17 @@ class RestorePlanner {
     // A bind without a claim or a label may be a folder for logs, or one that a program keeps in sync.
     const bool is_loose_bind =
         !data.id && model::names_a_bind(data.volume) && !model::guards_data(spec.labels);
-    if ((node && node->id == home) || is_loose_bind) {
+    const store::Row<model::VolumeRecord> row = view_.get(model::record_id(home, data.volume));
+    const bool is_there = model::names_a_bind(data.volume) || (row && !store::is_lost(view_, *row));
+    if ((node && node->id == home && is_there) || is_loose_bind) {
       if (!may_start_empty(saved_, data))
-        plan_.note(
-            fmt::format("{} has no backup, so service {} starts with what its node has "
-                        "there, if anything",
-                        data.volume, spec.name));
+        plan_.note(fmt::format(
+            "{} has no copy in this backup, so service {} starts with what its node has "
+            "there, if anything",
+            data.volume, spec.name));
     } else if (!may_start_empty(saved_, data)) {
-      return data.volume + " has no backup; to start without its data, add --allow-empty";
+      return data.volume +
+             " has no copy in this backup; to start without its data, add --allow-empty";
     } else if (present && !node) {
       return data.volume + ": " + substitutes_.advice(home);
     }

@@ -43,12 +43,11 @@ class SavePlanner {
     for (const model::NodeId node :
          item.kind == Item::Kind::cluster ? std::vector<model::NodeId>(1) : holding.nodes)
       std::ranges::copy(users_[{item.name, node}], std::back_inserter(tasks));
-    if (model::names_a_bind(item.name)) tasks = users_of_bind(item);
+    if (item.node && !item.folder().empty()) tasks = users_of_folder(item);
     Step step{.item = item,
               .reader = item.node,
               .may_be_absent = !holding.is_confirmed,
-              .is_lost = holding.is_lost,
-              .outer_bind = outer_bind(view_, item.name)};
+              .outer_bind = outer_bind(view_, item.folder())};
     if (item.kind == Item::Kind::shared) choose_reader(holding, tasks, step);
     for (const model::ServiceMount& mount : item.mounts) add_commands(mount, tasks, step);
     if (const std::string why = obstacle(holding); !why.empty()) {
@@ -91,7 +90,7 @@ class SavePlanner {
   }
 
   // Also those that only read it, or that bind something inside it.
-  Tasks users_of_bind(const Item& item) const {
+  Tasks users_of_folder(const Item& item) const {
     Tasks tasks;
     view_.each_task_of_node(item.node, [&](const store::Row<model::Task>& task) {
       if (!task->ended() && store::mounts_volume(view_, *task, item.name)) tasks.push_back(task);
@@ -108,13 +107,11 @@ class SavePlanner {
     const Item& item = holding.item;
     if (restoring_.contains(item.name)) return "its restore is unfinished; see `skep status`";
     const store::Row<model::Node> node = view_.node(item.node);
-    // A volume that is gone may have been put back, so it is looked for.
-    if (item.kind != Item::Kind::local || (node && !node->is_down())) return "";
-    if (node && !node->has_left()) return "its node is down";
-    return fmt::format(
-        "its node has left the cluster; restore it with --substitute, or give it up with `skep "
-        "volume forget {}@{}`",
-        item.name, item.hostname);
+    const std::string forget =
+        fmt::format("or give it up with `skep volume forget {}@{}`", item.name, item.hostname);
+    if (!holding.is_lost) return node && node->is_down() ? "its node is down" : "";
+    if (node && !node->has_left()) return "its node has lost it; restore it, " + forget;
+    return "its node has left the cluster; restore it with --substitute, " + forget;
   }
 
   // A share is read where a task runs with it. Otherwise it is read on a node that has had it, or
@@ -275,6 +272,14 @@ std::vector<std::string> uncovered(const store::View& view, const std::vector<Ho
     if (model::guards_data(spec->labels) && !with_data.contains(service->name) &&
         std::ranges::none_of(spec->task.container.mounts, may_hold_data))
       names.insert("service " + service->name + " (it has no named volume)");
+    if (!with_data.contains(service->name) || model::keeps_anonymous_volumes(spec->labels))
+      continue;
+    for (const model::Mount& one : spec->task.container.mounts) {
+      const model::ServiceMount mount{
+          .service = service->name, .target = one.target, .labels = spec->labels};
+      if (one.is_volume() && one.source.empty() && choice_of(mount, "").method > Method::off)
+        names.insert(one.target + " of service " + service->name + " (it isn't a named volume)");
+    }
   }
   return {names.begin(), names.end()};
 }

@@ -26,7 +26,6 @@ struct Step {
   std::string obstacle{};           // why it can't be saved now, with a way out; empty: none
   bool may_clear = false;           // the obstacle is a task that may be about to start
   bool may_be_absent = false;       // no task has started with it, so it need not exist
-  bool is_lost = false;             // by the record, which a successful read corrects
   // A share that no task mounts. It is mounted under another name for the copy, because a node may
   // have anything under its own.
   bool is_mounted_anew = false;

@@ -172,7 +172,7 @@ def test_bad_input_and_a_dry_run_change_nothing(bucket, new, tmp_path):
     restore(new, bucket, "--volume nothing", fails="no backup has a volume nothing")
     restore(new, bucket, "--all --backup 12345678", fails="has no backup 12345678")
     restore(new, bucket, "--all --substitute nobody=new1", fails="nobody isn't a node that was lost")
-    restore(new, bucket, "--all --dry-run", fails="Not restored: service cache: cache has no backup.*--allow-empty")
+    restore(new, bucket, "--all --dry-run", fails="Not restored: service cache: cache has no copy in this backup.*--allow-empty")
     assert new.skep("service ls -q") == new.skep("secret ls -q") == new.skep("volume ls --all-nodes -q") == ""
 
 

@@ -8,7 +8,7 @@ import subprocess
 
 import pytest
 
-from backups import Repository, back_up, clear, labelled_volume, listed, problems, remove_services, start_service
+from backups import Repository, back_up, clear, device, labelled_volume, listed, problems, remove_services, share, start_service
 from harness import BUSYBOX, Matching, eventually, needs, node1, node2
 
 pytestmark = [pytest.mark.cluster(2), pytest.mark.endurance, needs("restic")]
@@ -63,6 +63,31 @@ def test_a_folder_with_a_mount_inside_is_refused_before_its_service_stops(reposi
     node1.skep(f"backup restore --replace --volume {disk.parent}", fails="another file system is mounted inside it")
     assert len(node1.tasks("app")) == 1
     node2.run("umount", disk)
+
+
+def test_a_volume_that_binds_a_folder_is_guarded_as_that_folder_is(repository, tmp_path):
+    inner, victim = folder(tmp_path / "srv/db", "rows"), folder(tmp_path / "victim", "precious")
+    start_service("web", f"--label skep.backup=live {ON_NODE2} {bind(inner.parent)}")
+    start_service("db", f"--label skep.backup=pause {ON_NODE2} --mount source=rows,target=/data,{device(inner)}")
+    back_up()
+    node1.exec("db.1", "echo newer >/data/file")
+    node1.skep("backup restore --stack web --replace", fails=f"would also replace {inner} of service db")
+    node1.skep("backup restore --all --replace")
+    assert node1.exec("db.1", "cat /data/file") == "rows"
+    remove_services("db")
+    node1.exec("web.1", f"mv /data/db /data/moved; ln -s {victim} /data/db")
+    node1.skep("backup run", fails="is partial.* has a symbolic link")
+    node1.skep("backup restore --volume rows --replace", fails="has a symbolic link")
+    assert (victim / "file").read_text() == "precious"
+
+
+def test_both_shares_are_saved_while_a_node_keeps_the_old_options(repository, tmp_path):
+    old, new = (folder(tmp_path / name, name) for name in ("old", "new"))
+    start_service("app", f"--label skep.backup=pause --replicas-max-per-node 1 --mount source=files,target=/data,{share(old)}")
+    node1.skep(f"service update -d --replicas 2 --mount-add source=files,target=/data,{share(new)} app")
+    eventually(lambda: sorted(node1.exec(f"app.{slot}", "cat /data/file") for slot in (1, 2)), ["new", "old"])
+    back_up()
+    assert repository.texts("files") == ["new", "old"]
 
 
 def test_a_stack_with_an_uploaded_folder_comes_back_after_its_removal(repository, tmp_path):
