@@ -132,7 +132,8 @@ Status remove_abandoned() {
 
 bool is_data(const std::string& name) {
   std::error_code unreadable;  // then it counts as data
-  if (!is_staging(name)) return name != "lost+found" || !fs::is_empty(name, unreadable);
+  if (!is_staging(name))
+    return name != "lost+found" || !open_folder(name) || !fs::is_empty(name, unreadable);
   bool has_others = false;
   const Status listed = each_name(open_folder(name), name, [&](const std::string& inner) {
     has_others |= inner != "new" && inner != "old" && inner != "ready";

@@ -20,6 +20,7 @@
 #include <cstring>
 #include <fstream>
 #include <memory>
+#include <set>
 #include <string>
 #include <string_view>
 
@@ -365,6 +366,12 @@ Status send_mapped() {
   return send_message({.kind = Kind::room, .has_data = bytes.size() > kPayloadBytesMax}, bytes);
 }
 
+// Calls `visit` with each mount point in a file such as /etc/fstab. A missing file has none.
+void each_mount_point(const char* table, const std::function<void(const std::string&)>& visit) {
+  const std::unique_ptr<FILE, int (*)(FILE*)> file(setmntent(table, "r"), &endmntent);
+  while (const mntent* mount = file ? getmntent(file.get()) : nullptr) visit(mount->mnt_dir);
+}
+
 Status send_location(const std::string& path) {
   std::error_code error;
   const fs::path real = fs::weakly_canonical(path, error);
@@ -378,11 +385,24 @@ Status send_location(const std::string& path) {
   } else if (errno != ENOENT) {
     return must(-1, path);
   }
-  const std::unique_ptr<FILE, int (*)(FILE*)> mounts(setmntent("/proc/self/mounts", "r"),
-                                                     &endmntent);
-  SKEP_TRY(must(mounts ? 0 : -1, "listing the mounts"));
-  while (const mntent* mount = getmntent(mounts.get()))
-    answer.has_data |= std::string_view(mount->mnt_dir).starts_with(real.native() + "/");
+  std::set<std::string> mounted;
+  each_mount_point("/proc/self/mounts", [&](const std::string& point) {
+    mounted.insert(point);
+    answer.has_data |= point.starts_with(real.native() + "/");
+  });
+  if (mounted.empty()) return fail(ErrorKind::internal, "the mounts can't be listed");
+  // A disk that has failed to mount leaves an empty folder, which must not pass for its data.
+  std::string missing;
+  each_mount_point("/etc/fstab", [&](const std::string& given) {
+    std::string point = fs::weakly_canonical(given, error);
+    if (point.ends_with('/')) point.pop_back();
+    if (given.starts_with('/') && !point.empty() &&
+        (real.native() + "/").starts_with(point + "/") && !mounted.contains(point))
+      missing = point;
+  });
+  if (!missing.empty())
+    return fail(ErrorKind::precondition,
+                missing + " is in /etc/fstab, but isn't mounted; mount it");
   return send_message(answer, real.native());
 }
 

@@ -44,6 +44,9 @@ bool excludes_users(VolumeUsers users) {
   return users >= VolumeUsers::refuse;
 }
 
+// Names the backup that a volume's files are from. So it neither precedes nor outlasts them.
+const std::string kOriginMark = "skep.restored";
+
 // Returns why the running container `user` prevents a backup or restore of its volume, as text to
 // append to an error message. Returns null if the container is no obstacle.
 const char* objection(VolumeUsers rule, const Container& user) {
@@ -230,16 +233,15 @@ asio::awaitable<Status> NodeCopies::write(const VolumeCopy& copy, CopyRecord& re
   const bool has_labels = !model::names_a_bind(record.volume);
   if (done && has_labels && !copy.is_move)
     done = co_await set_spare(record.volume, /*spare=*/false);
-  // This label names the backup that the files are from, so it must not outlast them.
-  const std::string origin = "skep.restored";
   Result<Volume> old = node_.volumes.find(record.volume);
-  if (done && !record.created && old && old->labels.erase(origin) > 0)
+  if (done && !record.created && old && old->labels.erase(kOriginMark) > 0)
     done = co_await node_.volumes.relabel(record.volume, old->labels);
   if (done) done = co_await process.commit();
   co_await process.end();
   if (done) record.created = record.staging = false;
-  if (done && has_labels && copy.volume.labels.contains(origin))
-    done = co_await node_.volumes.set_label(record.volume, origin, copy.volume.labels.at(origin));
+  if (done && has_labels && copy.volume.labels.contains(kOriginMark))
+    done = co_await node_.volumes.set_label(record.volume, kOriginMark,
+                                            copy.volume.labels.at(kOriginMark));
   if (done && !copy.filled_from.empty())
     done =
         co_await node_.volumes.set_label(record.volume, model::kStackFilledLabel, copy.filled_from);
@@ -266,7 +268,9 @@ asio::awaitable<Result<std::string>> NodeCopies::prepare_target(const VolumeCopy
   } else if (copy.lease.empty()) {
     record.created = !node_.volumes.find(record.volume);
     if (record.created) SKEP_CO_TRY(co_await save(record));
-    SKEP_CO_TRY_ASSIGN(const Volume volume, co_await node_.volumes.create(copy.volume));
+    auto wanted = copy.volume;
+    wanted.labels.erase(kOriginMark);
+    SKEP_CO_TRY_ASSIGN(const Volume volume, co_await node_.volumes.create(wanted));
     if (copy.is_move && volume.options != copy.volume.options)
       co_return fail(ErrorKind::conflict, "it exists there with other options: remove that first");
     may_replace = may_replace || (copy.is_move && volume.labels.contains(kSpareVolumeLabel));

@@ -221,6 +221,9 @@ class RestoreRun {
     if (replaces || target.overlaps) refill.query += "&replace=1";
     const std::string room = fmt::format("&bytes={}", copy.bytes);
     free = cli::check_restore(work_.daemon, *site, query + room + (replaces ? "&replace=1" : ""));
+    // The folder that a volume binds may come with an earlier target.
+    if (!free && target.overlaps && !site->exists() && free.error().kind != ErrorKind::conflict)
+      free = {};
     if (free) refills_.push_back(refill);
     // The conflict is about existing data if the permission to replace that resolves it.
     if (!free && !replaces && free.error().kind == ErrorKind::conflict) {

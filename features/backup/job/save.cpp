@@ -42,7 +42,7 @@ constexpr std::chrono::minutes kLinkWaitMax{2}, kScheduledLinkWaitMax{35};
 constexpr std::chrono::seconds kLinkPoll{5};
 constexpr std::chrono::minutes kStallWhileStopped{15};  // as long as a node lets containers wait
 constexpr size_t kVolumeLabelsBytesMax = 16 << 10;
-constexpr size_t kPausesMax = 500;
+constexpr size_t kPausesMax = 500, kNotesMax = 100;
 
 // Runs `command` with the shell of its task's container.
 Status run_command(const cli::Daemon& daemon, const Command& command) {
@@ -448,6 +448,37 @@ class BackupRun {
     return Restic::Words(folders.begin(), folders.end());
   }
 
+  // The managers don't know the volumes that end with a container, such as those of an image's VOLUME.
+  void note_passing_volumes(Manifest& manifest) const {
+    constexpr size_t kRandomNameBytes = 64;
+    std::map<model::NodeId, std::map<std::string, model::ServiceMount>> services;
+    for (const Entry& entry : manifest.entries) {
+      if (!entry.item.node || entry.copy.run != run_) continue;
+      for (const model::ServiceMount& mount : entry.item.mounts)
+        services[entry.item.node].emplace(mount.service, mount);
+    }
+    std::set<std::string> notes;
+    for (auto& [node, mounts] : services) {
+      for (const Json& container :
+           work_.daemon.on_node(node.str()).get("/containers/json").value_or(Json::array())) {
+        const auto own =
+            mounts.find(cli::text_at(container, "/Labels/com.docker.swarm.service.name"));
+        for (const Json& mount : cli::array_at(container, "/Mounts")) {
+          const std::string name = cli::text_at(mount, "/Name");
+          if (own == mounts.end() || name.size() != kRandomNameBytes || names_.contains(name) ||
+              notes.size() == kNotesMax)
+            continue;
+          own->second.target =
+              cli::ellipsis(model::printable(cli::text_at(mount, "/Destination")), 200);
+          if (choice_of(own->second, name).method > Method::off)
+            notes.insert(own->second.target + " of service " + own->first +
+                         " isn't saved, because it ends with its task; mount a named volume there");
+        }
+      }
+    }
+    manifest.notes.insert(manifest.notes.end(), notes.begin(), notes.end());
+  }
+
   JobReport report_of(const Manifest& manifest, const Listed& backup) const {
     JobReport report{.run = model::BackupRun{.backup = backup.id,
                                              .complete = backup.complete,
@@ -489,6 +520,7 @@ class BackupRun {
     Manifest manifest = make_manifest(plan_, outcomes_, previous);
     manifest.cluster = work_.job.cluster;
     manifest.time = cli::now();
+    note_passing_volumes(manifest);
     if (!catalog->damage_marks.empty())
       manifest.failures.push_back({"data that is in damaged blocks", kDamageAdvice});
     SKEP_TRY_ASSIGN(Restic::Words paths, image_folders(manifest));

@@ -50,7 +50,9 @@ class SavePlanner {
               .outer_bind = outer_bind(view_, item.folder())};
     if (item.kind == Item::Kind::shared) choose_reader(holding, tasks, step);
     for (const model::ServiceMount& mount : item.mounts) add_commands(mount, tasks, step);
-    if (const std::string why = obstacle(holding); !why.empty()) {
+    std::string why = obstacle(holding);
+    if (why.empty() && item.method == Method::stop) why = reason_not_to_stop(tasks);
+    if (!why.empty()) {
       step.obstacle = why;
       step.may_clear = false;
     }
@@ -112,6 +114,21 @@ class SavePlanner {
     if (!holding.is_lost) return node && node->is_down() ? "its node is down" : "";
     if (node && !node->has_left()) return "its node has lost it; restore it, " + forget;
     return "its node has left the cluster; restore it with --substitute, " + forget;
+  }
+
+  // A stop ends a task, so another must be able to take its place without harm.
+  std::string reason_not_to_stop(const Tasks& tasks) const {
+    for (const store::Row<model::Task>& task : tasks) {
+      const store::Row<model::Node> node = view_.node(task->node);
+      if (!task->wanted() || !node) continue;
+      if (model::is_job(view_.spec_of(*task)->mode))
+        return "job " + task->service_name +
+               " is running, and a stop would repeat it; try again later, or use skep.backup=pause";
+      if (node->spec.availability == model::NodeAvailability::pause)
+        return "service " + task->service_name + " couldn't start again on the paused node " +
+               node->description.hostname + "; make that active";
+    }
+    return "";
   }
 
   // A share is read where a task runs with it. Otherwise it is read on a node that has had it, or

@@ -81,6 +81,38 @@ def test_a_volume_that_binds_a_folder_is_guarded_as_that_folder_is(repository, t
     assert (victim / "file").read_text() == "precious"
 
 
+def test_a_restore_that_could_not_mount_a_volume_does_not_count_as_done(repository, tmp_path):
+    disk = folder(tmp_path / "disk", "rows")
+    start_service("db", f"--label skep.backup=pause {ON_NODE2} --mount source=rows,target=/data,{device(disk)}")
+    back_up()
+    clear()
+    shutil.rmtree(disk)
+    node1.skep("backup restore --stack db", fails="Not restored: volume rows")
+    folder(disk, "stale")
+    node1.skep("backup restore --stack db", fails="has data; add --replace")
+
+
+def test_a_folder_comes_before_the_one_inside_it_whatever_their_names(repository, tmp_path):
+    inner = folder(tmp_path / "site/db", "rows")
+    start_service("web", f"--label skep.backup=live {ON_NODE2} --mount source=site,target=/data,{device(inner.parent)}", stack="shop")
+    start_service("db", f"--label skep.backup=pause {ON_NODE2} {bind(inner)} --mount type=volume,target=/cache", stack="shop")
+    assert node1.skep("backup run", stderr=subprocess.STDOUT) == Matching("Note: /cache of service db isn't saved")
+    node1.skep("backup restore --volume site --replace", fails=f"would also replace {inner} of service db")
+    output = node1.skep("backup restore --stack shop --replace", stderr=subprocess.STDOUT)
+    assert output == Matching(f"Restored volume site .*\nRestored folder {inner} ")
+
+
+def test_the_folder_of_a_disk_that_is_not_mounted_does_not_pass_for_its_data(repository, tmp_path):
+    disk, table = folder(tmp_path / "disk", "below"), tmp_path / "fstab"
+    table.write_text(f"none {disk}/ tmpfs nofail 0 0\n")
+    start_service("db", f"--label skep.backup=pause {ON_NODE2} {bind(disk)}")
+    node2.run("mount --bind", table, "/etc/fstab")
+    node1.skep("backup run", fails="is in /etc/fstab, but isn't mounted")
+    node2.run("mount -t tmpfs disk", disk)
+    back_up()
+    node2.run("umount /etc/fstab", disk)
+
+
 def test_both_shares_are_saved_while_a_node_keeps_the_old_options(repository, tmp_path):
     old, new = (folder(tmp_path / name, name) for name in ("old", "new"))
     start_service("app", f"--label skep.backup=pause --replicas-max-per-node 1 --mount source=files,target=/data,{share(old)}")

@@ -247,6 +247,13 @@ TEST_CASE_METHOD(BackupWorld, "one service's label doesn't make another's local 
   CHECK(store().get(row)->shared == !is_plain);
 }
 
+TEST_CASE_METHOD(BackupWorld, "no task is stopped for a backup if its node takes no new one") {
+  const size_t home = index_of(tasks(start(database("stop"))).at(0)->node);
+  CHECK(steps().at(0).obstacle.empty());
+  REQUIRE(set_availability(home, model::NodeAvailability::pause));
+  CHECK_THAT(steps().at(0).obstacle, Catch::Contains("couldn't start again"));
+}
+
 TEST_CASE_METHOD(BackupWorld, "a volume is saved unless each of its paths is excluded") {
   model::ServiceSpec db = database("pause");
   db.task.container.mounts.push_back({.source = "data", .target = "/rows"});
