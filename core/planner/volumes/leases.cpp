@@ -109,8 +109,9 @@ std::vector<store::Row<VolumeClaim>> claims_on(const store::View& view, model::N
   const store::Row<model::Node> node = view.node(id);
   std::vector<store::Row<VolumeClaim>> claims;
   view.each<VolumeClaim>([&](const store::Row<VolumeClaim>& claim) {
-    const bool has_same_hostname = node && claim->hostname == node->description.hostname &&
-                                   store::is_silent(view, claim->node);
+    const store::Row<model::Node> own = view.node(claim->node);
+    const bool has_same_hostname =
+        node && claim->hostname == node->description.hostname && (!own || own->has_left());
     if (claim->node == id || has_same_hostname) claims.push_back(claim);
   });
   return claims;

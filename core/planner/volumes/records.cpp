@@ -212,7 +212,10 @@ class VolumeRecords final : public Module {
     if (!change.after || (change.before && change.before->ended())) return;
     const size_t mounts = mounts_of(view, *change.after);
     const model::TaskId id = change.after->id;
-    const bool had_started = change.before && has_used_volumes(*change.before);
+    // A task that gets its slot back when its lost node returns counts as starting, because a
+    // restore may have removed its rows meanwhile.
+    const bool had_started = change.before && has_used_volumes(*change.before) &&
+                             (change.before->wanted() || !change.after->wanted());
     if (mounts > kUrgentMountsMax) {
       budgeted_.insert(id);
       if (!had_started) starting_.insert(id);

@@ -62,6 +62,13 @@ std::optional<model::VolumeDriverConfig> driver_of(const store::View& view,
   return row.driver;
 }
 
+// Whether a restore wrote the claim, to lead a replica to a volume that is named after its node.
+bool is_named_after_node(const store::View& view, const model::VolumeClaim& claim) {
+  const store::Row<model::Service> service = view.service_by_name(claim.service);
+  return service && store::is_named_after_node(
+                        view, orchestrator::make_task(*service, claim.slot, {}, {}), claim);
+}
+
 // A volume that is named after its node has no claim. It is held by the replicas that run with it, and
 // by its last one if that has started with no other since.
 void add_holders_by_name(const store::View& view, const VolumeRecord& row,
@@ -81,6 +88,11 @@ void add_holders_by_name(const store::View& view, const VolumeRecord& row,
     if (task->node != row.node && task->status.state == model::TaskState::running && task->wanted())
       slots.clear();
   });
+  // A restore's claim is newer than any start, because a start removes it.
+  for (const auto& claim :
+       store::slot_claims(view, {.service_name = mount.service, .slot = mount.slot})) {
+    if (is_named_after_node(view, *claim)) slots.clear();
+  }
   for (const store::Row<model::Task>& task : store::tasks_using(view, row)) {
     if (task->service == service->id && task->wanted()) slots.insert(task->slot.number);
   }
@@ -103,7 +115,9 @@ std::vector<Holder> holders_of(const store::View& view, const VolumeRecord& row)
   }
   for (const std::string& name : names) {
     for (const auto& claim : view.tagged<model::VolumeClaim>(store::claim_tag(name))) {
-      if (claim->node == row.node) holders.push_back({claim->service, claim->slot, name});
+      if (claim->node != row.node) continue;
+      holders.push_back(
+          {claim->service, claim->slot, is_named_after_node(view, *claim) ? "" : name});
     }
   }
   return holders;

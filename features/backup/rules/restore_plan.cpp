@@ -133,6 +133,20 @@ class RestorePlanner {
     return item.node;
   }
 
+  // Where the replica has its data in this cluster: by its claim, or else by its task.
+  model::NodeId present_node_of(const Holder& replica) const {
+    if (const auto claim = view_.get(id_of_claim(replica.service, replica.slot, replica.claimed)))
+      return claim->node;
+    model::NodeId node;
+    if (const auto service =
+            replica.claimed.empty() ? view_.service_by_name(replica.service) : nullptr) {
+      view_.each_task_of_slot(service->id, replica.slot, [&](const store::Row<model::Task>& task) {
+        if (task->wanted()) node = task->node;
+      });
+    }
+    return node;
+  }
+
   // A share is filled on a node that has mounted it, or that could get its options anyway.
   NodeRow node_for_share(const Item& item) {
     for (const store::View* state : {&view_, &saved_}) {
@@ -200,18 +214,21 @@ class RestorePlanner {
     });
   }
 
-  // Names the data of another stack that lies inside the target, and would be replaced with it.
+  // Names data inside the target that would be replaced with it, although the user hasn't asked for
+  // its service, or the backup doesn't know it.
   std::string foreign_data_in(const Target& target, const Item& item) const {
     const std::string folder = folder_of(target);
-    if (folder.empty() || wish_.is_whole()) return "";
+    if (folder.empty()) return "";
     for (const store::Row<model::VolumeRecord>& row : store::records_on(view_, target.node)) {
       const std::string inner = Item{.name = row->name, .driver = row->driver}.folder();
       if (inner == folder || !model::is_in_folder(inner, folder)) continue;
       for (const ServiceMount& mount : row->mounts) {
-        const bool is_own = std::ranges::any_of(item.mounts, [&](const ServiceMount& one) {
-          return one.service == mount.service || (!one.stack.empty() && one.stack == mount.stack);
-        });
-        if (!is_own && is_still_mounted(view_, mount))
+        const bool is_meant = wish_.volume.empty() &&
+                              (wish_.is_whole() || wish_.stack == mount.stack) &&
+                              !store::records_named(saved_, row->name).empty();
+        const bool is_own =
+            std::ranges::count(item.mounts, mount.service, &ServiceMount::service) > 0;
+        if (!is_meant && !is_own && is_still_mounted(view_, mount))
           return inner + " of service " + mount.service;
       }
     }
@@ -243,8 +260,9 @@ class RestorePlanner {
     if (!node) return leave_out(is_share ? "no node is ready" : substitutes_.advice(home_of(item)));
     Target target = target_on(index, *node);
     if (const std::string inner = foreign_data_in(target, item); !inner.empty())
-      return leave_out("that would also replace " + inner +
-                       "; restore both with --all, or take a copy with --as");
+      return leave_out(
+          "that would also replace " + inner +
+          "; restore both with --all if the backup has both, or take a copy with --as");
     if (!taken_.emplace(node->id, target.name).second) {
       surplus_.insert(index);
       return leave_out(fmt::format(
@@ -256,11 +274,11 @@ class RestorePlanner {
     if (!is_share && former != target.hostname)
       plan_.note(target.hostname + " takes the place of " + former);
     for (const Holder& one : item.holders) {
-      const auto claim = view_.get(id_of_claim(one.service, one.slot, one.claimed));
-      if (claim && claim->node && claim->node != home_of(item)) {
+      const NodeRow now = view_.node(present_node_of(one));
+      if (now && now->id != home_of(item) && now->id != target.node) {
         leave_out(fmt::format(
-            "replica {}.{} shared it, and now has its own on {}; fill that with --volume and --as",
-            one.service, one.slot, claim->hostname));
+            "replica {}.{} now has another volume on {}; fill that with --volume and --as",
+            one.service, one.slot, now->description.hostname));
       }
     }
     if (target.name != item.name) plan_.note(item.title() + " gets the name " + target.name);
@@ -380,7 +398,15 @@ class RestorePlanner {
       if (other) place(*other);
       is_whole &= !other || is_filled(*other);
     }
-    if (!is_whole || claims.empty()) return;
+    if (!is_whole) return;
+    // A volume that is named after its node has no claim, and gets one under its new name.
+    const size_t claims_before = plan_.claims.size();
+    for (const Holder& one : item.holders) {
+      if (one.claimed.empty() && is_filled(index) && view_.service_by_name(one.service) &&
+          store::is_silent(view_, present_node_of(one)))
+        add_claim(one.service, one.slot, targets_[index].name, *node);
+    }
+    if (claims.empty() && plan_.claims.size() == claims_before) return;
     for (const VolumeClaim& claim : claims)
       add_claim(claim.service, claim.slot, claim.volume, *node);
     if (view_.node(lost)) {
@@ -581,11 +607,13 @@ class RestorePlanner {
       if (is_filled(index) && target.node) add_record(item, target);
       plan_.targets.push_back(target);
     }
-    std::ranges::stable_sort(plan_.targets, {}, &Target::name);
+    std::ranges::stable_sort(plan_.targets, {}, [](const Target& one) {
+      return folder_of(one).empty() ? one.name : folder_of(one);
+    });
     for (auto one = plan_.targets.begin(); one != plan_.targets.end(); ++one) {
       one->overlaps = std::any_of(plan_.targets.begin(), one, [&](const Target& earlier) {
         return earlier.node == one->node
-                   ? one->name.starts_with(earlier.name + "/")
+                   ? model::is_in_folder(folder_of(*one), folder_of(earlier))
                    : earlier.name == one->name && entries_[one->entry].item.reported_shared;
       });
     }
