@@ -44,7 +44,9 @@ Error restic_failure(const std::string& errors) {
   }
   if (has("config: no such file") || (has("unable to open config file") &&
                                       (has("file does not exist") || has("key does not exist"))))
-    return {ErrorKind::not_found, "the manager finds no repository at that location"};
+    return {ErrorKind::not_found,
+            "the manager finds no repository at that location; check that its disk is mounted, and "
+            "what `skep backup inspect` shows"};
   if (has("repository contains errors")) return {ErrorKind::invalid, "the repository is damaged"};
   // The first line mostly has the cause, such as a message of ssh.
   std::string reason;

@@ -71,7 +71,8 @@ class RestorePlanner {
       if (is_wanted(entries_[index].item)) wanted.push_back(index);
     }
     if (!wish_.volume.empty() && wanted.empty())
-      return fail(ErrorKind::not_found, "no backup has a volume " + wish_.volume);
+      return fail(ErrorKind::not_found,
+                  "no backup has a volume " + wish_.volume + "; " + advice_on_name());
     if (!wish_.as.empty()) return copy_as(wanted);
     substitutes_.remember(plan_);
     // The cluster that made the backup may have removed a user or a label on purpose since.
@@ -94,6 +95,15 @@ class RestorePlanner {
       return wish_.volume == item.name || wish_.volume == item.name + "@" + item.hostname;
     return wish_.is_whole() ||
            std::ranges::count(item.mounts, wish_.stack, &ServiceMount::stack) > 0;
+  }
+
+  // A Compose file names its volumes without the prefix that their stack adds.
+  std::string advice_on_name() const {
+    for (const Entry& entry : entries_) {
+      if (entry.item.name.ends_with("_" + wish_.volume))
+        return "did you mean " + entry.item.name + "?";
+    }
+    return "see `skep backup volumes`";
   }
 
   bool is_filled(size_t index) const {
