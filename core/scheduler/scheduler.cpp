@@ -16,6 +16,7 @@
 #include "core/scheduler/filters.hpp"
 #include "core/scheduler/tunnels.hpp"
 #include "core/scheduler/volume_nodes.hpp"
+#include "core/store/volume_records.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::scheduler {
@@ -60,6 +61,21 @@ struct ExpectedVolumes {
       const auto volume = site.volumes.find(name);
       if (volume != site.volumes.end() && volume->second.claim)
         add(*volume->second.claim, volume->second.place.node->id, model::VolumePolicy::pin);
+    }
+  }
+
+  // Adds the volumes for which another task waits on the node of `task`. Otherwise `task` would
+  // create them empty, and the other would take that for its data.
+  void add_awaited_by_others(const store::View& view, const Task& task) {
+    for (const model::VolumeRecord& own : store::volumes_of(view, task, *view.spec_of(task))) {
+      const auto record = view.get(model::record_id(task.node, own.name));
+      if (!record || record->state != model::VolumeRecord::State::expected) continue;
+      const auto waits = [&](const store::Row<Task>& other) {
+        return other->wanted() && may_await_volume(*other, own.name);
+      };
+      if (std::ranges::none_of(store::tasks_using(view, *record), waits)) continue;
+      if (std::ranges::count(names, own.name) == 0) names.push_back(own.name);
+      are_awaited = true;
     }
   }
 };
@@ -401,6 +417,7 @@ class SpecPass {
     Task task = at_node(*before, node, now_);
     task.generic_resources = *loads_.all().at(node).generic_share(demand_.reserved);
     task.volumes = demand_.volumes.volumes;
+    expected.add_awaited_by_others(draft_, task);
     budget_.charge(expected.names.size() / kNamesPerWrite * store::kReadsPerWrite);
     task.expected_volumes = std::move(expected.names);
     task.awaits_expected_volumes = expected.are_awaited;

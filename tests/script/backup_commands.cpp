@@ -8,6 +8,7 @@
 //   scale NAME N | remove NAME        as an administrator would
 //   fail NAME                         its tasks fail
 //   drain N | activate N | lose N     changes a node; also `regain N`, `destroy N`, `rename N NAME`
+//   join                              adds a node
 //   label N KEY=VALUE                 sets a node's only label
 //   move VOLUME FROM TO               as `skep volume move`; also `rm VOLUME N` and `forget VOLUME N`
 //   delete VOLUME N                   the volume is removed on its node, behind the managers' back
@@ -99,6 +100,7 @@ class BackupScript {
         {"fail", [&] { fail_tasks(service()); }},
         {"lose", [&] { world().lose(index(1)); }},
         {"regain", [&] { machines_->regain(index(1)); }},
+        {"join", [&] { machines_->join(); }},
         {"rename", [&] { machines_->rename(index(1), words.at(2)); }},
         {"delete", [&] { machines_->disks.erase(place()); }},
         {"new-cluster", [&] { machines_->replace_cluster(index(1) + 1, words.at(2)); }},
