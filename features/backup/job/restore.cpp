@@ -20,6 +20,7 @@
 #include "core/rules/local_volumes.hpp"
 #include "features/backup/job/repository.hpp"
 #include "features/backup/json.hpp"
+#include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/sockets.hpp"
 
