@@ -417,7 +417,8 @@ class SpecPass {
     Task task = at_node(*before, node, now_);
     task.generic_resources = *loads_.all().at(node).generic_share(demand_.reserved);
     task.volumes = demand_.volumes.volumes;
-    expected.add_awaited_by_others(draft_, task);
+    if (model::volume_policy(*current_) != model::VolumePolicy::move)
+      expected.add_awaited_by_others(draft_, task);
     budget_.charge(expected.names.size() / kNamesPerWrite * store::kReadsPerWrite);
     task.expected_volumes = std::move(expected.names);
     task.awaits_expected_volumes = expected.are_awaited;
