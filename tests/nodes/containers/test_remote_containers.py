@@ -28,7 +28,7 @@ def test_a_remote_container_is_reached_by_every_name(task):
         assert node2.exec(name, "hostname") == container[:12]
     assert node2.docker("inspect -f {{.Status.ContainerStatus.ContainerID}}", task) == container
     assert node2.docker("logs db.1") == "begun"
-    assert node2.docker("ps -q -f name=db") == ""
+    assert node2.docker("ps -q -f name=^db") == ""
     assert node2.skep("ps --all-nodes") == Matching(rf"db\.1\.{task} +{node3.name}")
     assert node2.skep(f"--node {node3.name} ps -q --no-trunc") == container
     assert node2.skep(f"--node {node3.name} exec {container} echo 3") == "3"

@@ -27,7 +27,7 @@ def test_a_service_waits_for_its_dependency_and_is_rebalanced():
     node1.skep(f"service create -d --name db --health-cmd 'test -e /open' --health-interval 200ms --health-retries 9999 {IDLE}")
     node1.skep(f"service create -q --name early --label skep.depends-on=db:started {QUICK} {IDLE}")
     assert '"waiting for service db to be healthy"' in node1.skep("service ps --no-trunc web")
-    node1.exec(node1.container("^db"), "touch /open")
+    node1.exec(node1.container("db"), "touch /open")
     converged("web")
     node1.skep("node update --availability active", node2.name)
     assert "Moving 1 task" in node1.skep("service rebalance web", stderr=STDOUT)

@@ -346,8 +346,10 @@ class Node:
         return self.docker("exec", container, "sh", "-c", script, **options)
 
     def container(self, name):
-        """Waits until a container runs here whose name matches, and returns its id."""
-        return eventually(lambda: self.get(f'/containers/json?filters={{"name":["{name}"]}}'))[0]["Id"]
+        """Waits until a container runs here whose name matches, and returns its id. A task's random id, which ends
+        its container's name, doesn't count: one in fifty has the letters db."""
+        return eventually(lambda: [one["Id"] for one in self.get("/containers/json")
+                                   if re.search(name, re.sub(r"(?<=\.)[0-9a-z]{25}$", "", one["Names"][0][1:]))])[0]
 
     def inspect(self, container):
         return self.get(f"/containers/{container}/json")
