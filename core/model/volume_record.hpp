@@ -22,7 +22,8 @@ struct ServiceMount {
   uint64_t slot = 0;    // the last that has started with it on this node; 0 in the global modes
   std::string stack{};
   std::string source{};  // as the spec has it, perhaps a template; empty for an anonymous volume
-  std::string target{};  // empty for a volume that the image declares
+  // Its paths in the container, with commas between. Empty for a volume that the image declares.
+  std::string target{};
   // The mount's labels about data (data_labels_in()), and those of the service that it doesn't set.
   // Read them with store::labels_of(), which prefers the service's present spec.
   Labels labels{};

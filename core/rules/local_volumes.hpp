@@ -32,7 +32,7 @@ bool must_stop_first(const ServiceSpec& spec, const IsLocal& is_local);
 
 // Volume label: Whether all nodes see the same files in this volume (`true`), or each has its own
 // (`false`). The default is `true` for NFS, CIFS and other network file systems, and for a driver
-// with the scope `global`.
+// with the scope `global`. A volume of the driver `local` without a `device` is never shared.
 // Example: skep.shared=true
 inline constexpr std::string_view kSharedLabel = "skep.shared";
 

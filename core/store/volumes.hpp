@@ -42,7 +42,8 @@ bool is_named_after_node(const View& view, const model::Task& task,
 std::vector<std::string> slot_volumes(const View& view, const model::Task& task);
 
 // Whether the task's spec, or the volumes chosen for the task so far, include the volume `name`.
-// A name may be the clean path of a bind.
+// A name may be the clean path of a bind. If it stands for a folder of the node, as that or a volume
+// with `o=bind` does, whatever the task binds from inside that folder counts too.
 bool mounts_volume(const View& view, const model::Task& task, std::string_view name);
 bool mounts_any_volume(const View& view, const model::Task& task,
                        const std::vector<std::string>& names);
