@@ -35,19 +35,24 @@ def waits_when_drained(service, node):
 
 
 @pytest.mark.skipif(os.uname().machine != "x86_64", reason="the released driver is for x86-64")
-def test_a_replica_stays_with_a_third_partys_volume_and_moves_with_it(tidy_cluster):
+def test_a_replica_stays_with_a_third_partys_volume_through_a_move_and_a_restore(repository):
     """Fault 1: after a drain it started empty on another node, and the status was OK."""
     shutil.copy(TREE / "lib/abi/released/1.0/volume-dir-c.so", f"{DIR}/plugins")
     for node in node2, node3:
         node.configure("plugins.volume-dir-c", 'path = "volume-dir-c.so"')
         node.restart()
-    home, = start_service("db", "--label skep.volumes=pin --mount volume-driver=volume-dir-c,source=rows,target=/data")
+    home, = start_service("db", f"{PAUSE} --label skep.volumes=pin --mount volume-driver=volume-dir-c,source=rows,target=/data")
     node1.exec("db.1", "echo kept >/data/file")
     waits_when_drained("db", home)
     other = node2 if home == node3 else node3
     node1.skep(f"volume move rows {other}")
     eventually(lambda: nodes_of("db"), [other])
     assert (node1.exec("db.1", "cat /data/file"), other.get("/volumes/rows")["Driver"]) == ("kept", "volume-dir-c")
+    back_up()
+    node1.exec("db.1", "echo spoiled >/data/file")
+    node1.skep("backup restore --volume rows --replace")
+    eventually(lambda: node1.exec("db.1", "cat /data/file"), "kept")
+    assert other.get("/volumes/rows")["Driver"] == "volume-dir-c"
 
 
 def test_a_volume_on_a_device_is_saved_on_each_node_and_ties_its_replica(tidy_cluster, repository, tmp_path):
