@@ -73,7 +73,7 @@ NLOHMANN_JSON_SERIALIZE_ENUM(VolumeStage, {{VolumeStage::intended, "intended"},
                                            {VolumeStage::made, "made"},
                                            {VolumeStage::leaving, "leaving"}})
 SKEP_STORED_FIELDS(StoredVolume, driver, options, labels, created_at, stage, handle, path, owner,
-                   holders, stopped, cluster)
+                   holders, stopped, cluster, created_for_task_on)
 
 namespace {
 

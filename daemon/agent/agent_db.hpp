@@ -116,6 +116,9 @@ struct StoredVolume {
   // still prevent it from being removed.
   std::set<std::string> stopped;
   bool cluster = false;  // a cluster volume; its row lasts from stage to unstage
+  // If a task's mount has created the volume, the node id that this machine had then. Empty once a
+  // person has filled the volume or asked for it.
+  std::string created_for_task_on{};
   bool operator==(const StoredVolume&) const = default;
 };
 

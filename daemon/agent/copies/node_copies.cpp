@@ -239,6 +239,7 @@ asio::awaitable<Status> NodeCopies::write(const VolumeCopy& copy, CopyRecord& re
   if (done) done = co_await process.commit();
   co_await process.end();
   if (done) record.created = record.staging = false;
+  if (done && has_labels) done = co_await node_.volumes.accept(record.volume);
   if (done && has_labels && copy.volume.labels.contains(kOriginMark))
     done = co_await node_.volumes.set_label(record.volume, kOriginMark,
                                             copy.volume.labels.at(kOriginMark));
@@ -270,7 +271,7 @@ asio::awaitable<Result<std::string>> NodeCopies::prepare_target(const VolumeCopy
     if (record.created) SKEP_CO_TRY(co_await save(record));
     auto wanted = copy.volume;
     wanted.labels.erase(kOriginMark);
-    SKEP_CO_TRY_ASSIGN(const Volume volume, co_await node_.volumes.create(wanted));
+    SKEP_CO_TRY_ASSIGN(const Volume volume, co_await node_.volumes.find_or_create(wanted));
     if (copy.is_move && volume.options != copy.volume.options)
       co_return fail(ErrorKind::conflict, "it exists there with other options: remove that first");
     may_replace = may_replace || (copy.is_move && volume.labels.contains(kSpareVolumeLabel));

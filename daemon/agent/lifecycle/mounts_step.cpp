@@ -57,7 +57,8 @@ class MountsStep final : public ContainerStep {
         SKEP_CO_TRY(check_not_lost(mount));
         warn_if_removed(mount);
         SKEP_CO_TRY_ASSIGN(PublishedVolume volume,
-                           co_await container_.node.volumes.publish(container_.config.id, mount));
+                           co_await container_.node.volumes.publish(container_.config.id, mount,
+                                                                    container_.config.task_node));
         made.source = std::move(volume.path);
         made.volume = std::move(volume.name);
         made.populate = !mount.volume || !mount.volume->no_copy;
@@ -95,19 +96,21 @@ class MountsStep final : public ContainerStep {
   }
 
   // Fails if this machine has rejoined the cluster as a new node, and no longer has a volume that
-  // earlier tasks of this replica used here. The error counts as temporary, so the task waits for
-  // the volume instead of failing, whatever its restart policy.
+  // earlier tasks of this replica used here. An empty one that another task has created since then
+  // doesn't count. The error counts as temporary, so the task waits for the volume instead of
+  // failing, whatever its restart policy.
   Status check_not_lost(const model::Mount& mount) const {
     const std::string &name = mount.source, &node = container_.node.options.hostname;
-    if (mount.type != model::MountType::volume || !is_awaited(name) ||
-        container_.node.volumes.find(name))
-      return {};
+    if (mount.type != model::MountType::volume || !is_awaited(name)) return {};
+    const bool is_new = container_.node.volumes.is_new_on(name, container_.config.task_node);
+    if (container_.node.volumes.find(name) && !is_new) return {};
     return fail(
         ErrorKind::unavailable,
-        fmt::format("waiting for volume {0}, which {1} lacks since it joined again; to start "
-                    "from a backup: skep volume restore --stop --node {1} {0} FILE; to "
+        fmt::format("waiting for volume {0}, which {1} lacks since it joined again{2}; to start "
+                    "from a backup: skep volume restore --stop{3} --node {1} {0} FILE; to "
                     "start empty: skep --node {1} volume create {0}",
-                    name, node));
+                    name, node, is_new ? " (another task has created a new one)" : "",
+                    is_new ? " --replace" : ""));
   }
 
   // Refuses to mount the outdated copy that `volume move` has left on this node, unless the

@@ -146,6 +146,7 @@ TaskContainer task_container(const AssignedTask& assigned, const AgentOptions& o
   // period that covers an installation or a migration.
   if (model::label_value(assigned.service_labels, model::kWrittenForLabel) == "machine")
     made.config.start_time = health::StartTime::unlimited;
+  made.config.task_node = task.node;
   made.config.expected_volumes = task.expected_volumes;
   made.config.awaits_expected_volumes = task.awaits_expected_volumes;
   for (const SpecRewrite rewrite : kSpecRewrites) {

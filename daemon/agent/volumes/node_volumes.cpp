@@ -124,6 +124,26 @@ std::vector<std::string> NodeVolumes::drivers() const {
 // --- creating and removing
 
 asio::awaitable<Result<Volume>> NodeVolumes::create(VolumeSpec wish) {
+  SKEP_CO_TRY_ASSIGN(const Volume volume, co_await find_or_create(std::move(wish)));
+  SKEP_CO_TRY(co_await accept(volume.name));
+  co_return volume;
+}
+
+bool NodeVolumes::is_new_on(std::string_view name, model::NodeId node) const {
+  const StoredVolume* stored = table_.find(name);
+  return stored && stored->created_for_task_on == node.str();
+}
+
+asio::awaitable<Status> NodeVolumes::accept(std::string name) {
+  const async::NameLocks::Guard lock = co_await table_.lock(name);
+  const StoredVolume* stored = table_.find(name);
+  if (!stored || stored->created_for_task_on.empty()) co_return Status();
+  StoredVolume row = *stored;
+  row.created_for_task_on.clear();
+  co_return co_await table_.commit(std::move(row));
+}
+
+asio::awaitable<Result<Volume>> NodeVolumes::find_or_create(VolumeSpec wish) {
   if (wish.name.empty()) {
     SKEP_CO_TRY_ASSIGN(wish.name, random_hex_id());
     wish.labels[kAnonymousVolumeLabel] = "";
@@ -131,7 +151,7 @@ asio::awaitable<Result<Volume>> NodeVolumes::create(VolumeSpec wish) {
   }
   const std::string name = wish.name;
   const async::NameLocks::Guard lock = co_await table_.lock(name);
-  const Result<StoredVolume> made = co_await ensure(std::move(wish), std::string());
+  const Result<StoredVolume> made = co_await ensure(std::move(wish), std::string(), {});
   if (!made) co_return fail(made.error().within("create " + name));
   const Volume volume = shown(*made);
   co_await table_.to_disk();
@@ -153,7 +173,8 @@ asio::awaitable<Result<NodeVolumes::Driver*>> NodeVolumes::choose(std::string na
   }
 }
 
-asio::awaitable<Result<StoredVolume>> NodeVolumes::ensure(VolumeSpec wish, std::string owner) {
+asio::awaitable<Result<StoredVolume>> NodeVolumes::ensure(VolumeSpec wish, std::string owner,
+                                                          model::NodeId task_node) {
   SKEP_CO_TRY(model::validate_volume_name(wish.name));
   const std::string name = wish.name;
   SKEP_CO_TRY_ASSIGN(Driver * chosen, co_await choose(name, wish.driver));
@@ -187,6 +208,7 @@ asio::awaitable<Result<StoredVolume>> NodeVolumes::ensure(VolumeSpec wish, std::
   }
   StoredVolume row{name, chosen->named.name, wish.options, wish.labels, options_.clock()};
   row.owner = std::move(owner);
+  if (task_node) row.created_for_task_on = task_node.str();
   SKEP_CO_TRY(co_await table_.commit(std::move(row)));
   SKEP_CO_TRY(co_await make(name, *chosen, Attempt::first));
   co_return table_.at(name);
@@ -295,7 +317,8 @@ std::string NodeVolumes::name_of(const std::string& container, const model::Moun
 }
 
 asio::awaitable<Result<PublishedVolume>> NodeVolumes::publish(std::string container,
-                                                              model::Mount mount) {
+                                                              model::Mount mount,
+                                                              model::NodeId task_node) {
   SKEP_CO_TRY(co_await admit(container, mount));
   const std::string name = name_of(container, mount);
   const async::NameLocks::Guard lock = co_await table_.lock(name);
@@ -303,8 +326,8 @@ asio::awaitable<Result<PublishedVolume>> NodeVolumes::publish(std::string contai
   if (mount.type == model::MountType::cluster) {
     SKEP_CO_TRY_ASSIGN(row, co_await cluster_.ensure_staged(name, container));
   } else {
-    const Result<StoredVolume> made =
-        co_await ensure(wish_of(name, mount), mount.source.empty() ? container : std::string());
+    const Result<StoredVolume> made = co_await ensure(
+        wish_of(name, mount), mount.source.empty() ? container : std::string(), task_node);
     if (!made) co_return fail(made.error().within("create " + name));
     row = *made;
   }

@@ -56,8 +56,16 @@ class NodeVolumes final : public Volumes {
   // it is missing. Idempotent. Requires: `mount` is a volume mount. For a cluster volume,
   // `container` must be either the container id of a task that the managers allow to mount it, or
   // the id of a lease that reserves it for a backup, restore or move. Errors name the volume and
-  // the driver.
-  asio::awaitable<Result<PublishedVolume>> publish(std::string container, model::Mount mount);
+  // the driver. `task_node` is the node of the container's task, or empty if it is no task's.
+  asio::awaitable<Result<PublishedVolume>> publish(std::string container, model::Mount mount,
+                                                   model::NodeId task_node = {});
+  // Whether a task has created the volume since this machine became the node `node`, so that it
+  // can't hold data from the machine's time as another node.
+  bool is_new_on(std::string_view name, model::NodeId node) const;
+  // Records that a person wants tasks to use the volume as it is now, so is_new_on() is false.
+  asio::awaitable<Status> accept(std::string name);
+  // Like create(), but doesn't accept() a volume that exists.
+  asio::awaitable<Result<Volume>> find_or_create(VolumeSpec wish);
   // Whether the mount's volume might be a disk that only one node can use at a time. This is
   // assumed of every named volume, unless it is a plain folder managed by the `local` driver.
   bool may_be_exclusive(const model::Mount& mount) const;
@@ -114,8 +122,9 @@ class NodeVolumes final : public Volumes {
   // the volume's current driver, or else the default.
   asio::awaitable<Result<Driver*>> choose(std::string name, std::string wanted);
   // Creates the volume if needed, and returns its stored record. For an anonymous volume, `owner`
-  // is the container to which it belongs.
-  asio::awaitable<Result<StoredVolume>> ensure(VolumeSpec wish, std::string owner);
+  // is the container to which it belongs. `task_node` is as in publish().
+  asio::awaitable<Result<StoredVolume>> ensure(VolumeSpec wish, std::string owner,
+                                               model::NodeId task_node);
   asio::awaitable<Status> make(std::string name, Driver& driver, Attempt attempt);
   asio::awaitable<Status> destroy(std::string name, Driver& driver, bool force);
   enum class Leaving : uint8_t { stopped, removed };

@@ -183,6 +183,35 @@ def test_a_replaced_machine_runs_only_the_replicas_whose_data_it_has(new_cluster
         assert ("is new" in task["Status"].get("Err", "")) == (name == "abandoned")
 
 
+def test_on_a_replaced_machine_a_replica_does_not_take_another_services_new_volume_for_its_data(new_cluster, tmp_path):
+    manager, worker = new_cluster(2)
+    names, backup = ("restored", "emptied"), tmp_path / "backup"
+    create = "service create -d --stop-signal KILL --constraint node.role==worker"
+    for name in names:
+        manager.docker(f"{create} --name {name} --mount source={name},target=/data", BUSYBOX, "sleep", "600")
+    tasks = {name: running(manager, name) for name in names}
+    manager.skep("exec restored.1 touch /data/rows")
+    manager.skep("volume backup --pause restored", backup)
+    worker.docker("swarm leave")
+    for name in names:
+        manager.docker(f"service scale -d {name}=0")
+        eventually(lambda: worker.docker("volume rm", name))
+    manager.docker("node rm --force", worker.name)
+    worker.docker("swarm join --token", manager.docker("swarm join-token -q worker"), manager.address)
+    manager.docker(f"{create} --name tool --mode global", *(f"--mount=source={name},target=/{name}" for name in names),
+                   BUSYBOX, "sleep", "600")
+    running(manager, "tool")
+
+    for name in names:
+        manager.docker(f"service scale -d {name}=1")
+        eventually(lambda: any("another task has created" in one["Status"].get("Err", "") for one in manager.tasks(name)))
+    manager.skep(f"volume restore --stop --replace --node {worker.name} restored", backup)
+    manager.skep(f"--node {worker.name} volume create emptied")
+    for name in names:
+        [task] = running(manager, name, other_than=tasks[name])
+        assert manager.docker("exec", container(task), "ls", "/data") == ("rows" if name == "restored" else "")
+
+
 def test_on_a_replaced_machine_a_new_sharing_service_waits_for_the_volume_and_follows_it(new_cluster):
     manager, worker = new_cluster(2)
     manager.docker("node update --availability pause", manager.name)
