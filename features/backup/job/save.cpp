@@ -448,9 +448,37 @@ class BackupRun {
     return Restic::Words(folders.begin(), folders.end());
   }
 
-  // The managers don't know the volumes that end with a container, such as those of an image's VOLUME.
+  // Returns a note for each volume on `node` that ends with its container, such as that of an
+  // image's VOLUME, and that its service's label asks to save. The managers don't know these volumes.
+  // `mounts` has one of each service's recorded mounts, by the service's name.
+  Result<std::set<std::string>> passing_volumes(
+      model::NodeId node, std::map<std::string, model::ServiceMount> mounts) const {
+    const cli::Daemon daemon = work_.daemon.on_node(node.str());
+    SKEP_TRY_ASSIGN(const std::string filter,
+                    cli::filters_value({"label=com.docker.volume.anonymous"}));
+    SKEP_TRY_ASSIGN(const Json volumes, daemon.get("/volumes?filters=" + filter));
+    std::set<std::string> anonymous, notes;
+    for (const Json& volume : cli::array_at(volumes, "/Volumes"))
+      anonymous.insert(cli::text_at(volume, "/Name"));
+    if (anonymous.empty()) return notes;
+    SKEP_TRY_ASSIGN(const Json containers, daemon.get("/containers/json"));
+    for (const Json& container : containers) {
+      const auto own =
+          mounts.find(cli::text_at(container, "/Labels/com.docker.swarm.service.name"));
+      for (const Json& mount : cli::array_at(container, "/Mounts")) {
+        const std::string name = cli::text_at(mount, "/Name");
+        if (own == mounts.end() || !anonymous.contains(name) || names_.contains(name)) continue;
+        own->second.target =
+            cli::ellipsis(model::printable(cli::text_at(mount, "/Destination")), 200);
+        if (choice_of(own->second, name).method > Method::off)
+          notes.insert(own->second.target + " of service " + own->first +
+                       " isn't saved, because it ends with its task; mount a named volume there");
+      }
+    }
+    return notes;
+  }
+
   void note_passing_volumes(Manifest& manifest) const {
-    constexpr size_t kRandomNameBytes = 64;
     std::map<model::NodeId, std::map<std::string, model::ServiceMount>> services;
     for (const Entry& entry : manifest.entries) {
       if (!entry.item.node || entry.copy.run != run_) continue;
@@ -458,22 +486,14 @@ class BackupRun {
         services[entry.item.node].emplace(mount.service, mount);
     }
     std::set<std::string> notes;
-    for (auto& [node, mounts] : services) {
-      for (const Json& container :
-           work_.daemon.on_node(node.str()).get("/containers/json").value_or(Json::array())) {
-        const auto own =
-            mounts.find(cli::text_at(container, "/Labels/com.docker.swarm.service.name"));
-        for (const Json& mount : cli::array_at(container, "/Mounts")) {
-          const std::string name = cli::text_at(mount, "/Name");
-          if (own == mounts.end() || name.size() != kRandomNameBytes || names_.contains(name) ||
-              notes.size() == kNotesMax)
-            continue;
-          own->second.target =
-              cli::ellipsis(model::printable(cli::text_at(mount, "/Destination")), 200);
-          if (choice_of(own->second, name).method > Method::off)
-            notes.insert(own->second.target + " of service " + own->first +
-                         " isn't saved, because it ends with its task; mount a named volume there");
-        }
+    for (const auto& [node, mounts] : services) {
+      Result<std::set<std::string>> found = passing_volumes(node, mounts);
+      if (!found) {
+        found = std::set{"can't list the anonymous volumes of node " + node.str() + ": " +
+                         cli::ellipsis(model::printable(found.error().message), 200)};
+      }
+      for (const std::string& note : *found) {
+        if (notes.size() < kNotesMax) notes.insert(note);
       }
     }
     manifest.notes.insert(manifest.notes.end(), notes.begin(), notes.end());
