@@ -222,8 +222,9 @@ class RestoreRun {
     if (replaces || target.overlaps) refill.query += "&replace=1";
     const std::string room = fmt::format("&bytes={}", copy.bytes);
     free = cli::check_restore(work_.daemon, *site, query + room + (replaces ? "&replace=1" : ""));
-    // The folder that a volume binds may come with an earlier target.
-    if (!free && target.overlaps && !site->exists() && free.error().kind != ErrorKind::conflict)
+    // The folder that a volume binds may come with an earlier target. Until then the volume can't be
+    // mounted, which the API reports as 503.
+    if (!free && target.overlaps && !site->exists() && free.error().kind == ErrorKind::unavailable)
       free = {};
     if (free) refills_.push_back(refill);
     // The conflict is about existing data if the permission to replace that resolves it.

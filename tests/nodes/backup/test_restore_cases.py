@@ -102,6 +102,17 @@ def test_a_folder_comes_before_the_one_inside_it_whatever_their_names(repository
     assert output == Matching(f"Restored volume site .*\nRestored folder {inner} ")
 
 
+def test_a_volume_is_restored_although_the_folder_that_it_binds_comes_with_an_outer_one(repository, tmp_path):
+    inner = folder(tmp_path / "srv/db", "rows")
+    start_service("web", f"--label skep.backup=live {ON_NODE2} {bind(inner.parent)}")
+    start_service("db", f"--label skep.backup=pause {ON_NODE2} --mount source=rows,target=/data,{device(inner)}")
+    back_up()
+    clear()
+    shutil.rmtree(inner.parent)
+    node1.skep("backup restore --all")
+    eventually(lambda: node1.exec("db.1", "cat /data/file"), "rows")
+
+
 def test_the_folder_of_a_disk_that_is_not_mounted_does_not_pass_for_its_data(repository, tmp_path):
     disk, table = folder(tmp_path / "disk", "below"), tmp_path / "fstab"
     table.write_text(f"none {disk}/ tmpfs nofail 0 0\n")
