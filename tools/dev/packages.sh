@@ -278,12 +278,12 @@ fetch_checkers() {
 
 # prepare_machines SYSTEM...: both archives, the .deb and the disks for tests/support/nodes/machines.py.
 prepare_machines() {
-  local system
+  local machine
   install_missing 'machines that boot: mmdebstrap qemu-system-x86 qemu-system-arm qemu-utils kmod cpio xz-utils'
   package
   package --arch arm64
   python3 tests/support/apps/base_layer.py
-  for system; do as_root tests/support/nodes/machine_image.sh "$system"; done
+  for machine; do as_root tests/support/nodes/machine_image.sh "$machine"; done
 }
 
 # fetch_kernel_for SCRIPT: does nothing unless the script starts a guest. It may have no network to fetch it itself.
