@@ -46,6 +46,7 @@ struct Query {
   size_t type = 0;
   size_t record_class = 0;
   std::string_view edns;  // the start of the EDNS record; empty if there is none
+  bool is_own = false;    // it asks below kOwnDomain, which `name` lacks
 
   bool asks_for(size_t wanted) const { return type == wanted || type == kTypeAny; }
   bool has_other_edns_version() const { return !edns.empty() && edns[6] != 0; }
@@ -183,7 +184,7 @@ Decision forward_or(Decision fallback, const Client& client) {
 // name with a dot may also be a public domain, so its non-address queries are forwarded upstream.
 Decision reply_without_records(const Query& query, size_t code, const Client& client) {
   Decision own = reply_with(query, kAuthoritative | code);
-  if (query.name.find('.') == std::string::npos ||
+  if (query.is_own || query.name.find('.') == std::string::npos ||
       std::ranges::count(kAddressTypes, query.type) > 0)
     return own;
   own.known_name = true;
@@ -197,9 +198,11 @@ Decision decide(std::string_view message, Transport transport, const NameTable& 
   // Ignore a short header, or a response: answering one could start a loop between two servers.
   if (message.size() < kHeaderBytes || (word_at(message, kFlagsAt) & kResponse) != 0) return {};
   if ((word_at(message, kFlagsAt) & kOpcodeBits) != 0) return reject(message, kNotImplemented);
-  const std::optional<Query> parsed = parse_query(message);
+  std::optional<Query> parsed = parse_query(message);
   if (!parsed) return reject(message, kFormatError);
-  const Query& query = *parsed;
+  Query& query = *parsed;
+  query.is_own = query.name.ends_with("." + std::string(kOwnDomain));
+  if (query.is_own) query.name.resize(query.name.size() - kOwnDomain.size() - 1);
   if (query.has_other_edns_version()) return reply_with(query, kNoError);
   if (query.record_class != kClassInternet) return reply_with(query, kRefused);
 
@@ -207,7 +210,8 @@ Decision decide(std::string_view message, Transport transport, const NameTable& 
   const std::optional<model::Ipv4> reverse = reverse_address(query.name);
   const std::optional<std::string> host = reverse ? names.name_of(client, *reverse) : std::nullopt;
   if (addresses.empty() && !host) {
-    if (names.knows(client, query.name)) return reply_without_records(query, kNoSuchName, client);
+    if (query.is_own || names.knows(client, query.name))
+      return reply_without_records(query, kNoSuchName, client);
     return forward_or(reply_with(query, kServerFailure), client);
   }
   if (host && query.asks_for(kTypePtr)) {

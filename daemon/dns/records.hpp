@@ -7,11 +7,16 @@
 
 #include <map>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "core/base/address.hpp"
 
 namespace skep::dns {
+
+// Every name also resolves below this domain, and no other name does. A task's resolv.conf has it
+// before the node's search domains, which could otherwise capture a service's name.
+inline constexpr std::string_view kOwnDomain = "skep.internal";
 
 // An address and the names that resolve to it. Several records may share a name.
 struct Record {

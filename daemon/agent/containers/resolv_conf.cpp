@@ -10,6 +10,7 @@
 #include "core/base/text.hpp"
 #include "core/rules/network_attachments.hpp"
 #include "core/rules/networks.hpp"
+#include "daemon/dns/records.hpp"
 #include "sdk/os/files.hpp"
 
 namespace skep::agent {
@@ -59,11 +60,16 @@ bool is_bad_ndots(const std::string& option) {
 }
 
 // Selects skep's resolver. Defaults to ndots:0, so service names are tried before search domains.
+// With another ndots, a domain of skep's own is searched first. Overriding that option instead would
+// stop musl from searching at all.
 void use_resolver(Settings& settings) {
   settings.nameservers = {kOwnResolver};
   std::erase_if(settings.options, is_bad_ndots);
   const auto is_ndots = [](const std::string& option) { return option.starts_with("ndots:"); };
   if (std::ranges::none_of(settings.options, is_ndots)) settings.options.push_back("ndots:0");
+  const auto last = std::find_if(settings.options.rbegin(), settings.options.rend(), is_ndots);
+  if (*last != "ndots:0" && !settings.search.empty())
+    settings.search.insert(settings.search.begin(), std::string(dns::kOwnDomain));
 }
 
 std::string line_of(std::string keyword, const Words& words) {

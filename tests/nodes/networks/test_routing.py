@@ -127,7 +127,7 @@ def getent(task, *words):
 
 
 @contextlib.contextmanager
-def name_server_on_loopback(node):
+def name_server_on_loopback(node, more_settings=""):
     """Answers every A query with OUTSIDE_ANSWER. Yields the list of queries."""
     def serve():
         while (received := server.recvfrom(512))[0]:
@@ -143,8 +143,11 @@ def name_server_on_loopback(node):
     server.bind(("127.0.0.1", 53))
     threading.Thread(target=serve, daemon=True).start()
     settings = Path(folder(node), "resolv.conf")
-    settings.write_text("nameserver 127.0.0.1\n")
+    settings.write_text("nameserver 127.0.0.1\n" + more_settings)
     yield queries
+    with contextlib.suppress(OSError):  # it wakes the thread, but then complains that UDP has no connection
+        server.shutdown(socket.SHUT_RD)
+    server.close()
     settings.write_text("")
 
 
@@ -169,6 +172,16 @@ def test_only_outside_names_go_to_the_nodes_resolver():
         assert lookup(asker, "tasks.db") == set(), "a service without tasks"
         assert [one for one in queries if b"tasks" in one] == [], "queries for it"
     node1.docker("service rm db alone")
+
+
+def test_a_service_wins_over_a_search_domain_with_a_wildcard():
+    with name_server_on_loopback(1, "search corp.test\noptions ndots:2\n"):
+        create("db", 1, "--network front")
+        [db] = converged("db")
+        eventually(lambda: getent(db, "ahostsv4 wiki")[:1], [OUTSIDE_ANSWER])
+        assert getent(db, "ahostsv4 db")[:1] == [virtual_ip("db", "front")]
+        assert getent(db, "ahostsv4 tasks.db")[:1] == [db.addresses["front"]]
+    node1.docker("service rm db")
 
 
 def test_old_tasks_serve_on_their_old_port():
