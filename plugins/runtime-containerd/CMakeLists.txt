@@ -14,6 +14,7 @@ endif()
 pkg_check_modules(SKEP_CRYPTO REQUIRED IMPORTED_TARGET libcrypto)
 find_package(CURL 7.85 REQUIRED)  # thread-safe initialisation, curl_easy_header, CURLOPT_PROTOCOLS_STR
 find_package(LibArchive REQUIRED)
+find_library(SKEP_YAML yaml REQUIRED)
 find_program(SKEP_PROTOC protoc REQUIRED)
 
 set(containerd_api github.com/containerd/containerd/api)
@@ -74,7 +75,7 @@ file(CONFIGURE OUTPUT ${proto_out}/schema_fields.hpp CONTENT "${members}")
 
 set(SKEP_HEADERS plugin)
 skep_add_plugin(runtime-containerd
-  apparmor.cpp bind_sources.cpp child.cpp container_copy.cpp container_streams.cpp
+  apparmor.cpp bind_sources.cpp cdi.cpp child.cpp container_copy.cpp container_streams.cpp
   cgroup.cpp config.cpp container_create.cpp containers.cpp driver.cpp exec.cpp image_store.cpp
   images.cpp leases.cpp monitor.cpp oci_runtime.cpp oci_spec.cpp pending.cpp populate.cpp
   populate_record.cpp record.cpp registries.cpp registry_client.cpp
@@ -83,7 +84,7 @@ skep_add_plugin(runtime-containerd
 skep_warnings(runtime-containerd)
 target_include_directories(runtime-containerd PRIVATE ${CMAKE_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/..)
 target_link_libraries(runtime-containerd PRIVATE skep_containerd_messages ${SKEP_GRPC}
-  PkgConfig::SKEP_CRYPTO CURL::libcurl LibArchive::LibArchive Threads::Threads ${CMAKE_DL_LIBS})
+  PkgConfig::SKEP_CRYPTO CURL::libcurl LibArchive::LibArchive ${SKEP_YAML} Threads::Threads ${CMAKE_DL_LIBS})
 
 # One instance runs for each container's lifetime, so it is a static C program of a few hundred KiB.
 add_executable(skep-log skep_log/main.c skep_log/attach.c skep_log/children.c skep_log/line.c skep_log/sink.c)

@@ -22,6 +22,7 @@
 #include "github.com/containerd/containerd/api/services/snapshots/v1/snapshots.pb.h"
 #include "github.com/containerd/containerd/api/services/tasks/v1/tasks.pb.h"
 #include "runtime-containerd/bind_sources.hpp"
+#include "runtime-containerd/cdi.hpp"
 #include "runtime-containerd/containers.hpp"
 #include "runtime-containerd/oci_spec.hpp"
 #include "runtime-containerd/orphans.hpp"
@@ -362,6 +363,7 @@ void Containers::write_record(Draft& draft) {
   const User user = resolve_user(user_text(draft.request, image),
                                  text_list(draft.request, "groups"), layers_of(draft.snapshot));
   draft.spec = container_spec(draft.prepared, image, user);
+  add_cdi_devices(text_list(draft.request, "cdi_devices"), draft.spec);
   add_init(draft.request, config_, draft.spec);
   keep_tmpfs_modes(draft.request, config_.data_dir / "modes", draft.spec);
   if (const std::string profile = apparmor_.profile_for(draft.request); !profile.empty()) {

@@ -144,6 +144,7 @@ void Monitor::on_standing() {
           stages_.clear();
           deleted_.clear();
         }
+        check_devices();
         set_health(true, "");
         broadcast({{"type", "gap"}, {"time", now_rfc3339()}});
         ping(generation);
@@ -152,6 +153,7 @@ void Monitor::on_standing() {
 
 // Asks for the version periodically, because a containerd that hangs keeps its connection open.
 void Monitor::ping(uint64_t generation) {
+  check_devices();
   rpc_.async<version::VersionResponse>(
       "Version/Version", google::protobuf::Empty(), {.timeout_ms = kPingTimeoutMs},
       [this, generation](RpcStatus status, version::VersionResponse&) {
@@ -189,11 +191,21 @@ void Monitor::set_health(bool healthy, const std::string& reason) {
   for (const PendingCallPtr& held : listeners) held->emit(item);
 }
 
+void Monitor::check_devices() {
+  const CdiInventory found = list_cdi_devices();
+  const std::lock_guard lock(mutex_);
+  if (std::exchange(devices_, found) == found) return;
+  if (!found.problem.empty()) log_(SKEP_LOG_WARNING, found.problem);
+  if (!health_.healthy) return;  // the next item has them
+  for (const PendingCallPtr& held : fingerprints_) held->emit(fingerprint_item());
+}
+
 sdk::json Monitor::fingerprint_item() const {
   sdk::json item = {{"healthy", health_.healthy},
                     {"name", "containerd"},
                     {"version", health_.version},
                     {"oci_runtime", config_.oci_runtime.name}};
+  if (!devices_.names.empty()) item["cdi_devices"] = devices_.names;
   if (!health_.healthy) item["reason"] = health_.reason;
   return item;
 }

@@ -19,6 +19,7 @@
 #include <string>
 #include <vector>
 
+#include "runtime-containerd/cdi.hpp"
 #include "runtime-containerd/config.hpp"
 #include "runtime-containerd/pending.hpp"
 #include "runtime-containerd/rpc.hpp"
@@ -54,6 +55,7 @@ class Monitor {
  private:
   enum class Stage { none, created, started, exited, deleted };
 
+  void check_devices();  // tells the host if the CDI files have changed
   void connect();
   void subscribe();
   void publish_proof(int attempt);
@@ -76,6 +78,7 @@ class Monitor {
 
   mutable std::mutex mutex_;
   Health health_;
+  CdiInventory devices_;
   std::vector<PendingCallPtr> fingerprints_;
   std::vector<PendingCallPtr> events_;
   std::set<std::string> own_;

@@ -399,13 +399,7 @@ void add_devices(const std::filesystem::path& source, const std::string& target,
 void add_devices(const json& request, json& field) {
   field["devices"] = json::array();
   for (const json& device : request.value("devices", json::array())) {
-    const std::string source = device.at("source").get<std::string>();
-    const size_t before = field["devices"].size();
-    add_devices(source, device.at("target").get<std::string>(),
-                device.at("permissions").get<std::string>(), field);
-    if (field["devices"].size() > before) continue;
-    throw Failure(SKEP_E_INVALID, "this node has no device at " + source +
-                                      "; correct the path, or use a node that has the device");
+    add_device(device.at("source"), device.at("target"), device.at("permissions"), field);
   }
   const bool privileged = request.value("privileged", false);
   if (!privileged) return;
@@ -493,6 +487,15 @@ void add_selinux_labels(const json& parts, json& spec) {
 }
 
 }  // namespace
+
+void add_device(const std::string& source, const std::string& target,
+                const std::string& permissions, json& field) {
+  const size_t before = field["devices"].size();
+  add_devices(source, target, permissions, field);
+  if (field["devices"].size() > before) return;
+  throw Failure(SKEP_E_INVALID, "this node has no device at " + source +
+                                    "; correct the path, or use a node that has the device");
+}
 
 json oci_mount(const std::string& target, const char* type, const std::string& source,
                const std::vector<std::string>& options) {

@@ -16,6 +16,11 @@ namespace skep::containerd {
 // configuration (Env, Cmd, ...). Throws Failure(SKEP_E_INVALID or SKEP_E_UNIMPLEMENTED).
 sdk::json container_spec(const sdk::json& request, const sdk::json& image, const User& user);
 
+// Adds the node's device `source`, or those in that folder, to the specification's "linux" object.
+// Throws Failure(SKEP_E_INVALID) if there is none.
+void add_device(const std::string& source, const std::string& target,
+                const std::string& permissions, sdk::json& field);
+
 // One entry of the specification's "mounts".
 sdk::json oci_mount(const std::string& target, const char* type, const std::string& source,
                     const std::vector<std::string>& options);

@@ -162,6 +162,8 @@ typedef struct skep_runtime_1 {
    *   name              text 1..  What runs the containers: containerd.
    *   version           text      Its version; empty while it is unreachable.
    *   oci_runtime?      text      What starts new containers: runc, crun. Default: the name.
+   *   cdi_devices?      [text]    The devices that the node's CDI files describe, each as
+   *                               VENDOR/CLASS=NAME. A create may ask only for these.
    * [streams] */
   skep_call fingerprint;
 
@@ -233,6 +235,8 @@ typedef struct skep_runtime_1 {
    *   mounts?             [Mount]              In this order.
    *   labels?             map                  Kept with the container.
    *   log                 ContainerLog         Where its output goes.
+   *   cdi_devices?        [text]               Devices from the fingerprint's list. The driver
+   *                                            applies the edits that their CDI files describe.
    * Reply CreatedContainer:
    *   handle              json                 The driver's handle, any JSON. The host stores it
    *                                            and passes it to restore.
