@@ -54,7 +54,7 @@ skep_library(skep_cli_plugin
 
 skep_library(skep_cli_commands
   SOURCES clock.cpp client/daemon.cpp client/registry_login.cpp
-    commands/containers.cpp commands/endpoint_options.cpp commands/events.cpp
+    commands/containers.cpp commands/copy.cpp commands/endpoint_options.cpp commands/events.cpp
     commands/context.cpp commands/examples.cpp commands/run.cpp
     commands/files.cpp commands/images.cpp commands/inspect.cpp commands/logs.cpp commands/mount_option.cpp
     commands/net.cpp commands/networks.cpp commands/nodes.cpp commands/plugin.cpp

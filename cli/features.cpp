@@ -4,6 +4,7 @@
 
 #include "features/backup/feature.hpp"
 #include "features/https/feature.hpp"
+#include "features/one_off/feature.hpp"
 
 namespace skep {
 
@@ -11,6 +12,7 @@ const std::vector<const CliFeature*>& cli_features() {
   static const std::vector<const CliFeature*> all = {
       &https::kCli,
       &backup::kCli,
+      &one_off::kCli,
   };
   return all;
 }

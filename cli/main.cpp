@@ -53,16 +53,18 @@ int main(int argc, char** argv) {
   add_log_command(root, daemon);
   add_exec_command(root, daemon);
   add_run_command(root, daemon);
+  add_copy_command(root, daemon);
   const Command containers = root.group("container", "Manage containers");
   add_container_list(containers, "ls", daemon);
   add_container_commands(containers, daemon);
   add_log_command(containers, daemon);
   add_exec_command(containers, daemon);
   add_run_command(containers, daemon);
+  add_copy_command(containers, daemon);
   add_inspect_of(containers, "container", daemon);
 
   const std::string of_containers =
-      "attach commit cp create diff export pause port rename restart start top unpause "
+      "attach commit create diff export pause port rename restart start top unpause "
       "update";
   containers.leave_to_docker(of_containers + " prune stats");
   root.leave_to_docker(of_containers +

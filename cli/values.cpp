@@ -119,7 +119,11 @@ Result<std::string> parse_moment(std::string_view text, model::WallTime now) {
   if (!time && text.size() == 10) time = model::parse_time(std::string(text) + "T00:00:00Z");
   if (!time && text.size() == 19) time = model::parse_time(std::string(text) + "Z");
   if (!time) {
-    const Result<int64_t> ago = parse_duration_ns(text);
+    const auto days = text.ends_with('d')
+                          ? model::parse_number<uint16_t>(text.substr(0, text.size() - 1))
+                          : std::nullopt;
+    const Result<int64_t> ago =
+        parse_duration_ns(days ? std::to_string(*days * 24) + "h" : std::string(text));
     if (!ago) {
       return fail(ErrorKind::invalid, "\"" + std::string(text) +
                                           "\" is neither a time such as 2006-01-02T15:04:05Z nor "

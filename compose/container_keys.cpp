@@ -60,6 +60,23 @@ Status translate_security_option(ServiceDraft& service, const Node& option) {
   return {};
 }
 
+// Adds the CDI names for an entry of `gpus`, or of the reserved `devices`.
+Status add_reserved_devices(const Node& entry, std::vector<std::string>& devices) {
+  std::vector<std::string> ids;
+  for (const Node& id : entry["device_ids"]) ids.push_back(id.text);
+  const std::string& given = entry.is_scalar() ? entry.text : entry["count"].text;
+  const std::optional<int64_t> count = given.empty()    ? (ids.empty() ? -1 : 0)
+                                       : given == "all" ? -1
+                                                        : model::parse_number<int64_t>(given);
+  if (!count) return entry.at.refuse("the count of devices must be a number or all");
+  if (std::ranges::count(entry["capabilities"], "tpu", &Node::text) > 0 || entry["options"])
+    return entry.at.refuse("name such a device by CDI, under devices, as in vendor.com/class=name");
+  const auto names = model::cdi_names(entry["driver"].text, *count, ids);
+  if (!names) return entry.at.refuse(names.error().message);
+  devices.insert(devices.end(), names->begin(), names->end());
+  return {};
+}
+
 Status translate_grants(ServiceDraft& service) {
   const Node& node = service.node;
   for (const char* key : {"pid", "ipc"}) {
@@ -74,10 +91,19 @@ Status translate_grants(ServiceDraft& service) {
   };
   std::vector<std::string> devices;
   for (Node device : node.take("devices")) {
+    if (const std::string& name = device["source"].text; model::is_cdi_name(name)) {
+      devices.push_back(name);
+      continue;
+    }
     device.fill("target", device["source"].text);
     device.fill("permissions", "rwm");
     devices.push_back(
         join({device["source"].text, device["target"].text, device["permissions"].text}, ":"));
+  }
+  for (const char* key : {"gpus", "deploy.resources.reservations.devices"}) {
+    const Node& asked = node.take(key);
+    if (asked.is_scalar()) SKEP_TRY(add_reserved_devices(asked, devices));
+    for (const Node& entry : asked) SKEP_TRY(add_reserved_devices(entry, devices));
   }
   if (!devices.empty()) grant(model::kDeviceLabel, join(devices, ","), "devices");
   if (node.take("privileged").is_true()) grant(model::kPrivilegedLabel, "true", "privileged");

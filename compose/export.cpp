@@ -160,7 +160,11 @@ class Exporter {
     option("/Seccomp/Mode", "custom", "seccomp=seccomp.json");  // the user must supply that file
     option("/AppArmor/Mode", "disabled", "apparmor=unconfined");
     option("/SELinuxContext/Disable", true, "label=disable");
-    out["labels"] = container.value("Labels", Json::object());
+    Json labels = container.value("Labels", Json::object());
+    if (const std::string name = labels.value(model::kContainerNameLabel, ""); !name.empty())
+      out["container_name"] = name;
+    labels.erase(std::string(model::kContainerNameLabel));
+    out["labels"] = labels;
     drop_own_labels(out);
   }
 

@@ -108,6 +108,28 @@ class Grouping {
         proxy.key + " finds containers through docker.sock, which shows only those of one node");
   }
 
+  // A helper with the socket sees only its own node's containers. So it stays with those that its
+  // settings name, and with those that have labels for it, as in "ofelia.job-exec...".
+  void join_helper(const Node& helper) {
+    const std::string program = split(split(helper["image"].text, '/').back(), ':').front();
+    if (!is_for_one_machine(helper) || !binds_docker_socket(helper) || program == "traefik") return;
+    std::string settings = settings_text(helper);
+    for (const Node& label : helper["labels"]) settings += model::lower_case(label.text) + " ";
+    const auto is_for_helper = [&](const Node& label) {
+      return label.key.starts_with(program + ".");
+    };
+    std::set<std::string> members = {helper.key};
+    for (const Node& service : services_) {
+      const std::string name = model::lower_case(service["container_name"].text);
+      if (is_for_one_machine(service) && ((!name.empty() && settings.find(name) != settings.npos) ||
+                                          std::ranges::any_of(service["labels"], is_for_helper)))
+        members.insert(service.key);
+    }
+    keep_together(
+        helper.key, members,
+        helper.key + " reaches containers through docker.sock, which shows only those of one node");
+  }
+
   void join_volumes_from() {
     std::map<std::string, std::set<std::string>> users;  // by the service whose volumes they mount
     for (const Node& service : services_) {
@@ -204,7 +226,7 @@ Status expand_volumes_from(Translator& stack, Node& services) {
 
 void note_group(Translator& stack, const std::set<std::string>& members,
                 const std::string& reason) {
-  if (members.size() > 1) stack.notes["stay together on one node, because " + reason] = members;
+  if (members.size() > 1) stack.details["stay together on one node, because " + reason] = members;
 }
 
 void group_services(Translator& stack) {
@@ -221,7 +243,10 @@ void group_services(Translator& stack) {
   Grouping grouping(stack);
   grouping.join_host_network();
   grouping.join_volumes_from();
-  for (const Node& service : stack.project.tree["services"]) grouping.join_traefik(service);
+  for (const Node& service : stack.project.tree["services"]) {
+    grouping.join_traefik(service);
+    grouping.join_helper(service);
+  }
 }
 
 }  // namespace skep::compose

@@ -43,7 +43,8 @@ Status read_env_files(Node& service, const char* files, const char* into, const 
     const Result<Disk::Entry> entry = disk.inspect(path);
     if (entry && entry->kind == Disk::Entry::Kind::missing && file["required"].text == "false")
       continue;
-    const Result<std::string> text = disk.read(path);
+    const Result<std::string> text =
+        check_stays_inside(disk, scope.folder, path).and_then([&] { return disk.read(path); });
     if (!text) return file.at.refuse(text.error().message);
     SKEP_TRY(scope.budget.spend(file.at, 1, text->size()));
     SKEP_TRY(parse_env_file(path, *text,
@@ -248,7 +249,8 @@ using Path = std::filesystem::path;
 // key.
 std::string identity_in(const Node& list, const Node& entry) {
   const std::string& target = entry[entry["target"] ? "target" : "source"].text;
-  if (is_among(list.key, "volumes devices configs secrets"))
+  if (is_among(list.key, "volumes devices configs secrets") &&
+      (list.key != "devices" || !target.empty()))  // reserved devices have none
     return model::clean_path(
         (list.key == "secrets" && !target.starts_with('/') ? "/run/secrets/" : "") + target);
   if (list.key == "ports")
@@ -358,7 +360,10 @@ class Loader {
       SKEP_TRY(parse_env_file("variables", *options_.env_text, EnvFormat::usual, scope, found));
     } else if (files.empty()) {
       SKEP_TRY_ASSIGN(const std::string usual, first_file(scope.folder, ".env"));
-      if (!usual.empty()) files = {usual};
+      if (!usual.empty()) {
+        SKEP_TRY(check_stays_inside(disk_, scope.folder, usual));
+        files = {usual};
+      }
     }
     for (const std::string& file : files) {
       SKEP_TRY_ASSIGN(const std::string text, text_of(file));
@@ -525,6 +530,20 @@ Result<std::string> NoDisk::read(const std::string& path) const {
   return fail(ErrorKind::invalid,
               "this needs " + (path == "/" ? "its folder" : Path(path).filename().string()) +
                   " from your machine; run `skep stack deploy` in the file's folder");
+}
+
+Status check_stays_inside(const Disk& disk, const std::string& folder, const std::string& path) {
+  const auto is_inside = [](const std::string& inner, const std::string& outer) {
+    return (inner + "/").starts_with(outer == "/" ? outer : outer + "/");
+  };
+  if (!is_inside(path, folder)) return {};
+  SKEP_TRY_ASSIGN(const Disk::Entry entry, disk.inspect(path));
+  if (entry.real_path.empty() || entry.real_path == path) return {};
+  SKEP_TRY_ASSIGN(const Disk::Entry top, disk.inspect(folder));
+  if (is_inside(entry.real_path, top.real_path.empty() ? folder : top.real_path)) return {};
+  return fail(ErrorKind::invalid,
+              path + " is a link out of the project, to " + entry.real_path +
+                  "; if you mean to send that, name it by its own path, as in ../PATH");
 }
 
 Result<Project> load(const LoadOptions& options, const Disk& disk) {

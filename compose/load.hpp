@@ -23,6 +23,9 @@ class Disk {
     enum class Kind : uint8_t { missing, file, folder, special } kind = Kind::missing;
     uint32_t mode = 0, uid = 0, gid = 0;
     std::vector<std::string> names{};  // a folder's entries, sorted; at most kChildrenMax
+    bool is_unreadable = false;        // a folder that can't be listed, as a database's often can't
+    bool is_link = false;              // the last part of the path is a symbolic link
+    std::string real_path{};           // without links; may be empty if the path has none
   };
 
   virtual ~Disk() = default;
@@ -31,6 +34,10 @@ class Disk {
   // Reads a whole file. A file over kFileBytesMax is the error too_large.
   virtual Result<std::string> read(const std::string& path) const = 0;
 };
+
+// Refuses a path inside the project's `folder` that leads out of it through a symbolic link. Otherwise
+// a checkout could send any of the user's files to the cluster. Errors: invalid; those of `disk`.
+Status check_stays_inside(const Disk& disk, const std::string& folder, const std::string& path);
 
 // The Disk to use when a Compose file was sent to the API without its folder. Every access to
 // another file, such as an env file, is an error. Reporting that file as `missing` would be wrong,

@@ -27,10 +27,7 @@ Json& stack_overlay(Translator& stack, const std::string& name) {
 Result<std::vector<std::string>> host_names(const ServiceDraft& service) {
   const Node& node = service.node;
   std::vector<std::string> names = {node.key};
-  if (const Node& name = node.take("container_name"); !name.text.empty()) {
-    service.note("container_name becomes a name on the service's networks");
-    names.push_back(name.text);
-  }
+  if (const Node& name = node["container_name"]; !name.text.empty()) names.push_back(name.text);
   for (const Node& other : service.stack.project.tree["services"]) {
     for (const Node& link : other.take("links")) {
       if (link.text.starts_with(node.key + ":"))
@@ -65,9 +62,9 @@ bool is_sidecar(const ServiceDraft& service) {
 
 // Drops the settings that a sidecar gets from its network's owner. They are reported as ignored.
 void translate_sidecar(ServiceDraft& service) {
-  service.note("uses the network and the published ports of " +
-               service.labels.value(std::string(model::kNetworkOfLabel), "") +
-               ", so it runs on the same node, and restarts when that service does");
+  service.detail("uses the network and the published ports of " +
+                 service.labels.value(std::string(model::kNetworkOfLabel), "") +
+                 ", so it runs on the same node, and restarts when that service does");
   for (const char* field : {"Hostname", "Hosts", "DNSConfig"}) service.container.erase(field);
   for (const Node& setting : service.node) {
     if (is_among(setting.key, "hostname extra_hosts dns dns_search dns_opt")) setting.taken = false;
@@ -98,7 +95,7 @@ Status translate_networks(Translator& stack) {
     if (network.take("external").is_true()) continue;
     const Node& driver = network.take("driver");
     if (driver.text == "bridge") {
-      stack.notes["becomes an overlay, which reaches all nodes"].insert("network " + network.key);
+      stack.details["becomes an overlay, which reaches all nodes"].insert("network " + network.key);
     }
     if (network.take("enable_ipv4").text == "false")
       return network.at.refuse("networks have no IPv6 yet; remove enable_ipv4");
@@ -143,12 +140,12 @@ Status translate_network_attachments(ServiceDraft& service) {
     const std::string name = stack.scoped(service.node.key + "_none");
     stack_overlay(stack, name)["Internal"] = true;
     joined[name];
-    service.note("network_mode: none becomes an internal network that no other service joins");
+    service.detail("network_mode: none becomes an internal network that no other service joins");
   } else if (is_among(mode.text, "bridge default")) {
     const Node& usual = stack.project.tree["networks.default.name"];
     if (!usual) stack_overlay(stack, stack.scoped("default"));
     joined[usual ? usual.text : stack.scoped("default")];
-    service.note("network_mode: bridge becomes the stack's default network");
+    service.detail("network_mode: bridge becomes the stack's default network");
   } else if (!mode.text.empty()) {
     joined[mode.text];
   }

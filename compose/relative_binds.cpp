@@ -1,10 +1,11 @@
 // Translates a bind mount with a relative path. It refers to files on the client, which no node has.
 //
-// If any service writes there, the path becomes a volume, which is filled from it once. Otherwise
-// each task gets a read-only copy, which every deploy renews: as configs and secrets if the files are
-// few and small, or else from a stored image.
+// A folder becomes a volume with the project's files (core/rules/project_folders.hpp), unless all its
+// mounts are read-only. Then each task gets a copy, which every deploy renews: as configs and secrets
+// if the files are few and small, or else from a stored image. A single file is taken as read-only,
+// unless it has :rw or looks like data.
 //
-// The rules: docs/reference/compose.md#bind-mounts
+// The rules: docs/reference/compose.md#folders
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <filesystem>
@@ -15,6 +16,7 @@
 #include "core/rules/files.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/mounts.hpp"
+#include "core/rules/project_folders.hpp"
 
 namespace skep::compose {
 namespace {
@@ -33,11 +35,6 @@ constexpr std::string_view kDataEndings = ".db .sqlite .sqlite3";
 constexpr std::string_view kOtherFileEndings =
     ".conf .cfg .cnf .ini .json .toml .xml .yaml .yml .env .sh .sql .py .js .php .pem .key .crt "
     ".txt .properties /Caddyfile";
-
-// The folders below /etc in which well-known images keep their state, such as keys.
-constexpr std::string_view kStateFolders =
-    "/etc/letsencrypt /etc/acme.sh /etc/traefik/acme /etc/gitlab /etc/gitlab-runner /etc/gitea "
-    "/etc/pihole /etc/wireguard /etc/openvpn";
 
 std::string extension_of(const std::string& path) {
   return path.substr(std::min(path.find_last_of("./"), path.size()));
@@ -74,10 +71,9 @@ class RelativeBind {
   Status translate() {
     mount_.take("type");
     mount_.take("bind");
+    SKEP_TRY(check_stays_inside(stack_.disk, stack_.project.folder, source_));
     SKEP_TRY_ASSIGN(Disk::Entry entry, stack_.disk.inspect(source_));
-    std::erase_if(entry.names, [](const std::string& name) {
-      return is_among(name, ".gitkeep .keep .gitignore");
-    });
+    std::erase_if(entry.names, &is_placeholder);
     const bool is_missing = entry.kind == EntryKind::missing;
     if (is_missing && mount_["bind.create_host_path"].text == "false")
       return fail(ErrorKind::invalid, shown_ + " doesn't exist; create it, or remove this mount");
@@ -90,7 +86,7 @@ class RelativeBind {
     is_file_ =
         entry.kind == EntryKind::file ||
         (is_missing && (is_among(ending, kDataEndings) || is_among(ending, kOtherFileEndings)));
-    if (!is_file_ && entry.names.empty()) {
+    if (!is_file_ && entry.names.empty() && !entry.is_unreadable) {
       use_volume(" has no files here, so it becomes the volume " + name_for_path(stack_, source_));
       return {};
     }
@@ -98,7 +94,7 @@ class RelativeBind {
       service_.note(shown_ + " doesn't exist, so an empty file takes its place");
       files_.push_back({source_, {.mode = 0444}});
       looks_like_data_ = true;
-    } else {
+    } else if (is_file_ || !any_mount(&may_write)) {
       SKEP_TRY(survey(source_));
     }
     if (!stack_.is_written.emplace(source_, is_written()).first->second) {
@@ -106,9 +102,12 @@ class RelativeBind {
       return {};
     }
     const std::string volume = name_for_path(stack_, source_);
-    upload(use_volume(" is writable, so it becomes the volume " + volume +
-                      ", which is filled once; with :ro, each deploy would renew it"),
-           volume);
+    const bool is_observed = !is_file_ && !any_mount(&asks_to_write);
+    Json& json =
+        use_volume(" is writable, so it becomes the volume " + volume +
+                   (is_observed ? ", which counts as data once the program writes to it" : ""));
+    if (is_observed) json["VolumeOptions"]["Labels"][model::kStackObservedLabel] = "true";
+    upload(json, volume);
     return {};
   }
 
@@ -129,11 +128,13 @@ class RelativeBind {
     for (const Node& other : service_.node["volumes"]) {
       if (&other != &mount_ && other["target"].text == target_of(path)) return {};  // it is hidden
     }
-    // These names count even in a folder that is too large to be read here.
     looks_like_data_ |= path.ends_with("/acme.json") || extension_of(path).starts_with(".sqlite");
     fits_ = fits_ && ++entries_ <= kFolderFilesMax;
     if (!fits_) return {};
     SKEP_TRY_ASSIGN(const Disk::Entry entry, stack_.disk.inspect(path));
+    // A link stays a link, as in a bind mount, and only an image can carry one.
+    fits_ = (!entry.is_link || path == source_) && !entry.is_unreadable;
+    if (!fits_) return {};
     in_private_folder_ |= entry.kind == EntryKind::folder && (entry.mode & 01) == 0;
     for (const std::string& name : entry.names) SKEP_TRY(survey(path + "/" + name));
     if (entry.kind == EntryKind::folder) return {};
@@ -152,40 +153,31 @@ class RelativeBind {
         (is_file_ && (data->empty() || is_database)) || data->starts_with("SQLite format");
     // Send a file that looks confidential as a secret instead of a config, because the API lets
     // clients read a config's data.
-    const bool is_secret = (entry.mode & 04) == 0 || in_private_folder_ ||
-                           extension_of(path) == ".env" || path.find("/.env.") != path.npos ||
-                           data->find("PRIVATE KEY-----") != data->npos;
+    const bool is_secret =
+        (entry.mode & 04) == 0 || in_private_folder_ || is_confidential(path, *data);
     fits_ = !is_secret || data->size() < model::kSecrets.data_bytes_max;
     files_.push_back({path, entry, *data, is_secret});
     return {};
   }
 
-  // Whether `service` writes to the files through `mount`. Without :ro or :rw, this is a guess.
-  // Compose files often omit :ro for single files, for settings, and for the source code that the
-  // service is built from.
-  bool writes(const Node& service, const Node& mount) const {
-    if (mount["read_only"]) return !mount["read_only"].is_true();
-    if (looks_like_data_ || is_file_) return looks_like_data_;
-    const std::string& target = mount["target"].text;
-    if (is_among(model::clean_path(target), kStateFolders)) return true;
-    for (const Node& inner : service["volumes"]) {
-      // The runtime can't create a mount point in a read-only copy from an image.
-      if (!fits_ && inner["target"].text.starts_with(target + "/")) return true;
-    }
-    const Node& context = service["build.context"];
-    return !(context && (source_ == context.text || source_ == context.text + "/src")) &&
-           !starts_with_any(target, "/etc/ /usr/local/etc/ /usr/share/nginx/ /docker-entrypoint");
-  }
+  static bool may_write(const Node& mount) { return !mount["read_only"].is_true(); }
+  static bool asks_to_write(const Node& mount) { return mount["read_only"] && may_write(mount); }
 
-  // Whether any service writes to the files. Those that only read must then see what it writes.
-  bool is_written() const {
+  // Whether `test` holds for any mount of this path, in any service.
+  bool any_mount(bool (*test)(const Node& mount)) const {
     for (const Node& service : stack_.project.tree["services"]) {
       for (const Node& mount : service["volumes"]) {
         const Node& source = mount["source"];
-        if (source.was_relative && source.text == source_ && writes(service, mount)) return true;
+        if (source.was_relative && source.text == source_ && test(mount)) return true;
       }
     }
     return false;
+  }
+
+  // Whether any service may write to the files. Those that only read must then see what it writes.
+  // Compose files seldom give :ro to a single file, and most are settings.
+  bool is_written() const {
+    return any_mount(is_file_ && !looks_like_data_ ? &asks_to_write : &may_write);
   }
 
   // Mounts the volume that stands in for the path. `why` continues a note that begins with the path.
@@ -195,7 +187,7 @@ class RelativeBind {
     json["ReadOnly"] = read_only_;
     json["VolumeOptions"]["Labels"][model::kStackLabel] = stack_.project.name;
     json["VolumeOptions"]["Labels"][model::kStackFolderLabel] = shown_;
-    service_.note(shown_ + why);
+    service_.detail(shown_ + why);
     for (const Node& other : stack_.project.tree["services"]) {
       for (const Node& inner : other["volumes"]) {
         if (inner["source"].text.starts_with(source_ + "/"))
@@ -215,9 +207,9 @@ class RelativeBind {
   }
 
   void send_copy() {
-    service_.note(shown_ +
-                  " is sent as a read-only copy; a deploy after an edit rolls the service" +
-                  (read_only_ ? "" : "; add :rw if the program writes there"));
+    service_.detail(shown_ +
+                    " is sent as a read-only copy; a deploy after an edit rolls the service" +
+                    (read_only_ ? "" : "; add :rw if the program writes there"));
     size_t bytes = stack_.sent_bytes;
     for (const File& file : files_)
       bytes += stack_.sent_paths.contains(file.path) ? 0 : file.data.size();
@@ -270,6 +262,22 @@ class RelativeBind {
 };
 
 }  // namespace
+
+bool is_placeholder(const std::string& path) {
+  return is_among(path.substr(path.rfind('/') + 1), ".gitkeep .keep .gitignore");
+}
+
+bool is_confidential(const std::string& path, std::string_view data) {
+  const std::string name = path.substr(path.rfind('/') + 1);
+  const bool is_example = is_among(extension_of(name), ".example .sample .dist .template");
+  if (name.ends_with(".env") || (name.starts_with(".env.") && !is_example) || name == "acme.json")
+    return true;
+  // A key goes on in the next line, also inside JSON. A program that only names the marker doesn't.
+  return std::ranges::any_of(std::array{"\n", "\r", "\\n"}, [&](const char* line_end) {
+    return data.find(std::string("PRIVATE KEY-----") + line_end) != data.npos ||
+           data.find(std::string("PRIVATE KEY BLOCK-----") + line_end) != data.npos;
+  });
+}
 
 Status translate_relative_bind(ServiceDraft& service, const Node& mount) {
   return RelativeBind(service, mount).translate();

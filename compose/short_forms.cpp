@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "core/base/text.hpp"
+#include "core/rules/host_grants.hpp"
 
 namespace skep::compose {
 namespace {
@@ -63,7 +64,9 @@ Status expand_mount(Node& node, std::set<std::string>& warnings) {
 
 // Expands SOURCE[:TARGET][:PERMISSIONS].
 Status expand_device(Node& node) {
-  std::vector<std::string> parts = split(open_up(node), ':');
+  const std::string text = open_up(node);
+  std::vector<std::string> parts =
+      model::is_cdi_name(text) ? std::vector{text} : split(text, ':');  // a MIG's name has a colon
   if (parts.size() < 2 || parts[1].find('/') != 0) parts.insert(parts.begin(), parts[0]);
   if (parts.size() > 3) return node.at.refuse("a device is SOURCE:TARGET:PERMISSIONS");
   node.fill("source", parts[0]);

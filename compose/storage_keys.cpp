@@ -9,6 +9,7 @@
 #include "core/base/base64.hpp"
 #include "core/model/stack.hpp"
 #include "core/rules/local_volumes.hpp"
+#include "core/rules/project_folders.hpp"
 
 namespace skep::compose {
 namespace {
@@ -30,16 +31,22 @@ Status translate_mount(ServiceDraft& service, const Node& mount) {
                          service.node["deploy.mode"].text.starts_with("global");
   if (type == "bind" && !is_placed && !mount["read_only"].is_true() &&
       model::is_data_path(source) && service.labels[model::kWrittenForLabel] == "machine") {
-    service.note("stays on the first node where it starts with " + source +
-                 "; a placement constraint chooses that node");
+    service.stack
+        .notes
+            ["must exist on a node, and its service stays on the first node where it starts; "
+             "a placement constraint chooses that node"]
+        .insert(source);
+  } else if (type == "bind" && !is_placed && source.ends_with("/docker.sock")) {
+    service.note(
+        "gets the API of whichever node runs it; constrain it to node.role==manager to see "
+        "services");
   } else if (type == "bind" && !is_placed &&
              !starts_with_any(source, "/etc/localtime /etc/timezone /proc /sys /lib/modules")) {
-    service.note(source.ends_with("/docker.sock")
-                     ? "gets the API of whichever node runs it; constrain it to node.role==manager "
-                       "to see services"
-                     : source +
-                           " must exist on whichever node runs it; a placement constraint keeps it "
-                           "with its data");
+    service.stack
+        .notes
+            ["must exist on whichever node runs the service; a placement constraint keeps it with "
+             "its data"]
+        .insert(source);
   }
   if (type == "volume" && source.empty()) {
     for (const Node& label : mount.take("volume.labels"))
@@ -84,7 +91,10 @@ Result<std::string> data_of(const Translator& stack, const Node& file) {
   if (file["driver"])
     return fail(ErrorKind::invalid, "secrets have no drivers here; use a file or a variable");
   if (file["content"]) return file.take("content").text;
-  if (file["file"]) return stack.disk.read(file.take("file").text);
+  if (file["file"]) {
+    SKEP_TRY(check_stays_inside(stack.disk, stack.project.folder, file["file"].text));
+    return stack.disk.read(file.take("file").text);
+  }
   if (!file["environment"])
     return fail(ErrorKind::invalid, file.key + " needs a file, an environment or external: true");
   const auto found = stack.project.variables.find(file.take("environment").text);
@@ -130,7 +140,7 @@ void keep_anonymous_volumes(ServiceDraft& service) {
   if (mode.ends_with("Job") || service.labels.contains(label)) return;
   if (service.node["deploy.update_config.order"].text == "start-first" ||
       service.node["deploy.rollback_config.order"].text == "start-first") {
-    return service.note(
+    return service.detail(
         "with start-first, each task gets new anonymous volumes; name those that hold data");
   }
   service.label(label, "keep");
@@ -141,6 +151,17 @@ void keep_anonymous_volumes(ServiceDraft& service) {
   if (mode == "Replicated" && service.labels[model::kWrittenForLabel] == "swarm" &&
       std::none_of(mounts.begin(), mounts.end(), is_named))
     service.label(model::kVolumesLabel, "move");
+}
+
+// The project's folders that the spec mounts as volumes: each volume's name, and whether it is observed.
+std::map<std::string, bool> folders_in(const Json& spec) {
+  std::map<std::string, bool> folders;
+  for (const Json& mount : value_at(spec, "/TaskTemplate/ContainerSpec/Mounts")) {
+    const Json& labels = value_at(mount, "/VolumeOptions/Labels");
+    if (labels.contains(model::kStackFolderLabel))
+      folders[mount["Source"]] = labels.contains(model::kStackObservedLabel);
+  }
+  return folders;
 }
 
 // Whether the service mounts an external volume, which services of other stacks may use too.
@@ -242,23 +263,39 @@ void place_with_volumes(Translator& stack) {
         mounts_volume_of_another(stack, node) || mounts_external_volume(stack, node);
     const bool is_parted = std::ranges::any_of(
         volumes, [&](const std::string& name) { return constraints[name].size() > 1; });
+    // The replicas that write to a project's folder share it, unless they also need separate volumes.
+    const std::map<std::string, bool> folders = folders_in(spec);
+    const bool is_single = !(node["deploy.replicas"].amount > 1);
+    const bool shares_folders =
+        folders.size() == volumes.size() && !node["deploy.placement.max_replicas_per_node"];
     const bool spread = std::ranges::all_of(volumes, is_per_replica) ||
                         (spec["Labels"][model::kWrittenForLabel] == "swarm" &&
-                         (node["deploy.replicas"].amount > 1 || !may_be_shared || is_parted));
+                         (is_parted || (!shares_folders && (!is_single || !may_be_shared))));
     if (volumes.empty() ||
         !spec["Labels"].emplace(std::string(model::kVolumesLabel), spread ? "pin" : "share").second)
       continue;
     stack
-        .notes[spread ? "each replica stays with its volumes; each node has its own"
-                      : "a volume is a folder on one node, so all tasks that mount it run there, "
-                        "and wait if that node is down"]
+        .details[spread ? "each replica stays with its volumes; each node has its own"
+                        : "a volume is a folder on one node, so all tasks that mount it run there, "
+                          "and wait if that node is down"]
         .insert(node.key);
     for (const std::string& volume : volumes) {
       if (!spread && !is_per_replica(volume)) sharing[volume].insert(node.key);
     }
-    if (!spread && node["deploy.replicas"].amount > 1)
-      stack.notes["all its replicas write to the same volumes, which a database doesn't survive"]
+    const auto is_observed = [&](const std::string& name) {
+      return folders.contains(name) && folders.at(name);
+    };
+    if (!spread && !is_single) {
+      stack
+          .notes
+              [std::ranges::all_of(volumes, is_observed)
+                   ? "all its replicas run on one node, because its folders are writable; with :ro "
+                     "they spread"
+                   : "all its replicas write to the same volumes, which a database doesn't survive"]
           .insert(node.key);
+    } else if (spread && !folders.empty() && (is_parted || !is_single)) {
+      stack.notes["each node has its own copy of its writable folders"].insert(node.key);
+    }
   }
   std::set<std::set<std::string>> noted;  // one volume is reason enough for the same services
   for (const auto& [volume, members] : sharing) {

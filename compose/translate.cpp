@@ -22,9 +22,6 @@ namespace {
 // Unsupported keys, each with advice. They are refused, because a service that ignored them
 // wouldn't do what its author meant.
 constexpr std::pair<const char*, const char*> kRefusedKeys[] = {
-    {"gpus", "list the GPU's files under devices, or use generic_resources"},
-    {"deploy.resources.reservations.devices",
-     "list the GPU's files under devices, or use generic_resources"},
     {"pre_start", "make it a service, and depend on it with service_completed_successfully"},
     {"post_start", "run it from the entrypoint, or in a service that depends on this one"},
     {"pre_stop", "have the entrypoint run it on SIGTERM"},
@@ -32,7 +29,7 @@ constexpr std::pair<const char*, const char*> kRefusedKeys[] = {
     {"models", "run the model as a service, and pass its address in the environment"},
     {"volume_driver", "give each volume its driver under the top-level key volumes"},
     {"use_api_socket", "bind /var/run/docker.sock"},
-    {"runtime", "each node chooses its own, so remove it"},
+    {"runtime", "each node chooses its own, so remove it; for NVIDIA's, write `gpus: all`"},
 };
 
 // Compose keys that skep ignores, each with the hint that is added to the message about them.
@@ -46,6 +43,11 @@ constexpr std::pair<std::string_view, const char*> kHints[] = {
     {"runtime", "each node chooses runc or crun"},
     {"develop", "it is for `docker compose watch`"},
 };
+
+// Ignored keys that a user doesn't need to hear of: the service works as its author meant.
+constexpr std::string_view kHarmlessKeys =
+    "pull_policy pull_refresh_after develop runtime attach annotations consistency selinux "
+    "com.docker.network.bridge.name";
 
 // `docker build`'s option for each key of `build`.
 constexpr std::pair<const char*, const char*> kBuildOptions[] = {
@@ -87,7 +89,7 @@ void note_leftovers(Translator& stack, const std::string& subject, const Node& n
     for (const auto& [keys, hint] : kHints) {
       if (is_among(child.key, keys)) text += std::string(": ") + hint;
     }
-    stack.notes[text].insert(subject);
+    (is_among(child.key, kHarmlessKeys) ? stack.details : stack.notes)[text].insert(subject);
   }
 }
 
@@ -158,6 +160,8 @@ Status translate_labels(ServiceDraft& service) {
   for (const Node& label : service.node["labels"]) {
     if (!label.key.starts_with("skep.")) service.container["Labels"][label.key] = label.text;
   }
+  if (const Node& name = service.node.take("container_name"); !name.text.empty())
+    service.container["Labels"][model::kContainerNameLabel] = name.text;
   service.container["Labels"][model::kStackLabel] = service.stack.project.name;
   return {};
 }
@@ -175,7 +179,7 @@ Status translate_mode(ServiceDraft& service) {
   const bool is_scheduled = service.labels.contains(std::string(model::kScheduleLabel));
   if (!mode.ends_with("-job") && (is_scheduled || must_complete(service))) {
     mode += "-job";
-    if (!is_scheduled) service.note("runs as a job: once now, and again when it is changed");
+    if (!is_scheduled) service.detail("runs as a job: once now, and again when it is changed");
     if (!deploy["restart_policy"] && !service.node["restart"])
       service.task["RestartPolicy"]["Condition"] = "none";
   }
@@ -200,7 +204,7 @@ Status translate_restart(ServiceDraft& service) {
   if (restart.text.empty()) {
     // Compose would never restart this service, and Swarm always. With on-failure, a program that
     // sets something up runs once, and a server still survives a crash or the loss of its node.
-    if (service.labels[model::kWrittenForLabel] == "machine" &&
+    if (model::starts_as_in_compose(service.labels.get<model::Labels>()) &&
         !service.node["deploy.restart_policy"] && !service.task.contains("RestartPolicy"))
       service.task["RestartPolicy"]["Condition"] = "on-failure";
     return {};
@@ -306,7 +310,18 @@ Status translate_service(Translator& stack, const Node& node, std::vector<Build>
   return {};
 }
 
+std::set<std::string> lines_of(const std::map<std::string, std::set<std::string>>& messages) {
+  std::set<std::string> lines;
+  for (const auto& [text, subjects] : messages)
+    lines.insert(model::printable(join({subjects.begin(), subjects.end()}, ", ") + ": " + text));
+  return lines;
+}
+
 }  // namespace
+
+std::string note_hash(const std::string& note) {
+  return hash_suffix(note).substr(1);
+}
 
 std::string hash_suffix(const std::string& text) {
   uint32_t hash = 2166136261;  // FNV-1a
@@ -326,7 +341,8 @@ void ServiceDraft::label(std::string_view name, const std::string& value) const 
   if (!value.empty()) labels.emplace(std::string(name), value);
 }
 
-Result<Translation> translate(Project project, const Disk& disk) {
+Result<Translation> translate(Project project, const Disk& disk,
+                              std::set<std::string> for_one_machine) {
   const Node& services = project.tree["services"];
   if (services.children.empty())
     return fail(ErrorKind::invalid, project.inactive.empty()
@@ -336,7 +352,7 @@ Result<Translation> translate(Project project, const Disk& disk) {
     return services.at.refuse(fmt::format("a stack can have at most {} services; split the stack",
                                           model::kStackServicesMax));
   Json deploy;
-  Translator stack{project, disk, deploy};
+  Translator stack{project, disk, deploy, std::move(for_one_machine)};
   Translation result{{}, {project.warnings.begin(), project.warnings.end()}, {}};
   SKEP_TRY(expand_volumes_from(stack, *project.tree.find("services")));
   SKEP_TRY(translate_networks(stack));
@@ -347,16 +363,17 @@ Result<Translation> translate(Project project, const Disk& disk) {
   group_services(stack);
   for (const std::string& name : project.inactive) {
     deploy["Keep"] += stack.fitted(stack.scoped(name));
-    stack.notes["not deployed without --profile"].insert(name);
+    stack.details["not deployed without --profile"].insert(name);
   }
   for (const std::string object_type : {"network", "volume", "config", "secret"}) {
     for (const Node& object : project.tree[object_type + "s"])
       note_leftovers(stack, object_type + " " + object.key, object, "");
   }
-  std::set<std::string> lines;
-  for (const auto& [text, subjects] : stack.notes)
-    lines.insert(model::printable(join({subjects.begin(), subjects.end()}, ", ") + ": " + text));
-  result.notes.insert(result.notes.end(), lines.begin(), lines.end());
+  std::ranges::copy(lines_of(stack.notes), std::back_inserter(result.notes));
+  std::ranges::copy(lines_of(stack.details), std::back_inserter(result.details));
+  constexpr size_t kRememberedMax = 1024;
+  for (size_t i = 0; i < std::min(result.notes.size(), kRememberedMax); ++i)
+    deploy["Notes"] += note_hash(result.notes[i]);
   result.deploy = deploy.dump(-1, ' ', false, Json::error_handler_t::replace);
   if (result.deploy != deploy.dump(-1, ' ', false, Json::error_handler_t::ignore))
     return fail(ErrorKind::invalid, "the value of a variable isn't UTF-8");

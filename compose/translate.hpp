@@ -27,18 +27,33 @@ struct Build {
 struct Upload {
   std::string path;     // absolute; if nothing is there, it stands for an empty file
   std::string shown;    // relative to the project: "./dags"
-  std::string volume;   // the volume that it fills once; empty if each task gets a read-only copy
+  std::string volume;   // the volume that gets it; empty if each task gets a read-only copy
   std::string subpath;  // a file's name in the image; empty for a folder
 };
 
 struct Translation {
-  std::string deploy;              // the request's body, as JSON: docs/reference/api.md#stacks
-  std::vector<std::string> notes;  // the project's warnings, and then each choice that was made
+  std::string deploy;  // the request's body, as JSON: docs/reference/api.md#stacks
+  // What changes what the user should do or expect. The request has note_hash() of each.
+  std::vector<std::string> notes;
   std::vector<Build> builds;
   std::vector<Upload> uploads{};
+  std::vector<std::string> details{};  // the other choices that were made, for a dry run
 };
 
-// Builds the deploy request for `project`. Errors: invalid, with file, line and what to change.
-Result<Translation> translate(Project project, const Disk& disk);
+// The short form in which the managers remember that a note was shown.
+std::string note_hash(const std::string& note);
+
+// Whether a file holds keys or passwords, and so must travel as a secret: an `.env` file, Traefik's
+// acme.json, or one with a private key.
+bool is_confidential(const std::string& path, std::string_view data);
+
+// Whether the file only makes git keep its folder, as .gitkeep does.
+bool is_placeholder(const std::string& path);
+
+// Builds the deploy request for `project`. `for_one_machine` has the full names of the deployed
+// services with the label skep.written-for=machine, which keep it unless the file has another value.
+// Errors: invalid, with file, line and what to change.
+Result<Translation> translate(Project project, const Disk& disk,
+                              std::set<std::string> for_one_machine = {});
 
 }  // namespace skep::compose

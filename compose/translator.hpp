@@ -14,14 +14,17 @@ std::string hash_suffix(const std::string& text);
 struct Translator {
   const Project& project;
   const Disk& disk;
-  Json& deploy;  // the deploy request's body so far
-  // Maps each message for the user to the names of the services, networks etc. that it is about.
-  std::map<std::string, std::set<std::string>> notes{};
+  Json& deploy;                           // the deploy request's body so far
+  std::set<std::string> for_one_machine;  // as in translate()
+  // These map each message for the user to the names of the services, networks etc. that it is about.
+  // Translation says which is which.
+  std::map<std::string, std::set<std::string>> notes{}, details{};
   std::set<std::string> sent_paths{};  // files that are in the body already
   size_t sent_bytes = 0,
          sent_mounts = 0;  // the size of those files, and how often they are mounted
-  std::map<std::string, Upload> uploads{};   // by path
-  std::map<std::string, bool> is_written{};  // by path: decided once, for all of its mounts
+  std::map<std::string, Upload> uploads{};     // by path
+  std::map<std::string, bool> is_written{};    // by path: decided once, for all of its mounts
+  std::optional<std::string> sign_of_swarm{};  // in the whole file; unset until it was looked for
   Budget budget{};
 
   // Returns the name, shortened if it is too long for a service or a network. If it is shortened, a
@@ -38,6 +41,7 @@ struct ServiceDraft {
   Json &spec, &labels, &task, &container;  // parts of the spec, joined after translation
 
   void note(const std::string& text) const { stack.notes[text].insert(node.key); }
+  void detail(const std::string& text) const { stack.details[text].insert(node.key); }
   // Sets a label of the service, unless the Compose file sets that label.
   void label(std::string_view name, const std::string& value) const;
 };
@@ -59,8 +63,8 @@ bool mounts_volume_of_another(const Translator& stack, const Node& service);
 // The service whose network `service` uses through `network_mode: service:` or `container:`, directly
 // or through others. That is `service` itself if its mode names no service of the project.
 const Node& network_owner(const Translator& stack, const Node& service);
-// Guesses whether the service was written for Compose on one machine or for Swarm, and records that
-// in the label skep.written-for, unless the Compose file sets the label. Never fails.
+// Decides whether the service was written for Compose on one machine or for Swarm, and records that in
+// the labels skep.written-for and skep.startup, unless the Compose file sets them. Never fails.
 Status decide_written_for(ServiceDraft& service);
 
 // Each of these translates one group of Compose keys into the deploy request, and marks the keys as

@@ -1,16 +1,22 @@
-// Guesses whether a Compose service was written for `docker compose` (one machine) or for Swarm.
+// Decides whether a Compose file was written for `docker compose` (one machine) or for Swarm.
 //
-// The same keys mean different things in the two: three replicas with a named volume share one
-// folder under Compose, and have a folder on each node under `docker stack`. Swarm also restarts a
-// program that has exited with 0, and kills one that is slow to become healthy. No key says which was
-// meant, so we look for keys that only Swarm reads. The guess is stored in a service
-// label, which the file may set to override it. The rest of the translation reads only that label.
+// The same keys mean different things in the two, and no key says which was meant. So we look for keys
+// that only Swarm reads.
+//
+// - Swarm restarts a program that has exited with 0, and hides and kills one that is slow to become
+//   healthy. An author has had one tool in mind, so the *file* decides this: skep.startup.
+// - Three replicas with a named volume share one folder under Compose, and have a folder on each node
+//   under Swarm. Each *service* decides this, so that a constraint on one doesn't untie another from
+//   its data: skep.written-for.
+//
+// The file may set both labels. The rest of the translation reads only them.
 //
 // The rules: docs/reference/compose.md#one-machine-or-a-swarm
 // SPDX-License-Identifier: Apache-2.0
 #include <nlohmann/json.hpp>
 
 #include "compose/translator.hpp"
+#include "core/base/text.hpp"
 #include "core/model/stack.hpp"
 #include "core/rules/local_volumes.hpp"
 
@@ -22,9 +28,8 @@ namespace {
 constexpr const char* kSwarmKeys[] = {"deploy.mode", "deploy.placement", "deploy.update_config",
                                       "deploy.rollback_config", "deploy.endpoint_mode"};
 
-// Names the setting that shows that the service was written for a swarm; "" if there is none.
-std::string sign_of_swarm(const ServiceDraft& service) {
-  const Node& node = service.node;
+// Names the service's setting that only Swarm reads, except for its labels; "" if there is none.
+std::string key_of_swarm(const Translator& stack, const Node& node) {
   for (const char* key : kSwarmKeys) {
     if (node[key]) return key;
   }
@@ -32,9 +37,28 @@ std::string sign_of_swarm(const ServiceDraft& service) {
     if (port["mode"].text == "host") return "a port in host mode";
   }
   for (const Node& use : node["networks"]) {
-    const Node* network = service.stack.project.tree["networks"].find(use.key);
+    const Node* network = stack.project.tree["networks"].find(use.key);
     if (network && (*network)["driver"].text == "overlay") return "an overlay network";
   }
+  return "";
+}
+
+// Names a setting that shows that the file was written for a swarm; "" if there is none.
+std::string sign_in_file(const Translator& stack) {
+  const auto is_foreign = [](const Node& label) { return !label.key.starts_with("skep."); };
+  for (const Node& service : stack.project.tree["services"]) {
+    std::string key = key_of_swarm(stack, service);
+    if (key.empty() && std::ranges::any_of(service["deploy.labels"], is_foreign))
+      key = "deploy.labels";
+    if (!key.empty()) return key + " of " + service.key;
+  }
+  return "";
+}
+
+// Names the setting that shows that the service's data may be on several nodes; "" if there is none.
+std::string sign_in_service(const ServiceDraft& service) {
+  const Node& node = service.node;
+  if (std::string key = key_of_swarm(service.stack, node); !key.empty()) return key;
   // Several replicas suggest that the service was written for Swarm, unless it shares a volume with
   // another service. Then the replicas probably need that service's files, as an application's job
   // runners do, and so expect to run on one machine.
@@ -74,18 +98,42 @@ bool mounts_volume_of_another(const Translator& stack, const Node& service) {
 
 Status decide_written_for(ServiceDraft& service) {
   if (service.labels.contains(model::kWrittenForLabel)) return {};
-  const std::string sign = sign_of_swarm(service);
-  service.label(model::kWrittenForLabel, sign.empty() ? "machine" : "swarm");
-  if (sign.empty()) {
+  Translator& stack = service.stack;
+  const std::string sign = sign_in_service(service);
+  const bool was_for_machine = stack.for_one_machine.contains(service.spec["Name"]);
+  const bool is_for_machine = sign.empty() || was_for_machine;
+  service.label(model::kWrittenForLabel, is_for_machine ? "machine" : "swarm");
+  if (!sign.empty() && mounts_data(service.node) && was_for_machine) {
     service.note(
-        "written for one machine, so its local data stays on one node, a slow start isn't cut "
-        "short, and without a restart key it is done when it exits with 0; for Swarm's rules, add "
-        "the label skep.written-for=swarm");
-  } else if (mounts_data(service.node)) {
-    service.note("written for a swarm, as " + sign +
-                 " shows, so replicas on different nodes have separate local data; to keep it on "
-                 "one node, add the label skep.written-for=machine");
+        "its local data stays on one node, as in its first deploy; for a volume on each node, "
+        "add the label skep.written-for=swarm");
+  } else if (!sign.empty() && mounts_data(service.node)) {
+    service.detail("written for a swarm, as " + sign +
+                   " shows, so replicas on different nodes have separate local data; to keep it on "
+                   "one node, add the label skep.written-for=machine");
   }
+  if (!stack.sign_of_swarm) stack.sign_of_swarm = sign_in_file(stack);
+  const bool is_swarms_file = !stack.sign_of_swarm->empty();
+  if (is_swarms_file == is_for_machine)
+    service.label(model::kStartupLabel, is_swarms_file ? "swarm" : "compose");
+  if (service.labels.value(model::kStartupLabel, "") == (is_swarms_file ? "compose" : "swarm"))
+    return {};
+  // Another service's key changes what this one's health check means, which nobody would expect.
+  if (is_swarms_file && is_for_machine && service.node["healthcheck"]) {
+    service.note(
+        "is reached only once it is healthy, because " + *stack.sign_of_swarm +
+        " makes the file a swarm's; for Compose's rules, add the label skep.startup=compose");
+    return {};
+  }
+  service.detail(
+      is_swarms_file
+          ? "the file is a swarm's, as " + *stack.sign_of_swarm +
+                " shows, so a program that exits with 0 starts again; for Compose's rules, add the "
+                "label skep.startup=compose"
+          : "the file is for one machine, so a slow start isn't cut short, and without a restart "
+            "key "
+            "a program is done when it exits with 0; for Swarm's rules, add the label "
+            "skep.startup=swarm");
   return {};
 }
 

@@ -31,7 +31,8 @@ skep_library(skep_planner
     requests/job_requests.cpp requests/node_claims.cpp requests/recovery.cpp requests/requests.cpp requests/rollout_requests.cpp
     requests/stack_plans.cpp requests/stack_requests.cpp requests/user_requests.cpp requests/volume_requests.cpp
     planner/addresses.cpp planner/data_paths.cpp planner/deadlines.cpp planner/dependencies.cpp planner/evictions.cpp
-    planner/feature_level.cpp planner/node_keys.cpp planner/placement.cpp planner/planner.cpp planner/restarts.cpp
+    planner/feature_level.cpp planner/log_nodes.cpp planner/node_keys.cpp planner/placement.cpp planner/planner.cpp
+    planner/restarts.cpp
     planner/groups.cpp planner/root_rotation.cpp planner/schedules.cpp planner/services.cpp planner/updates.cpp
     planner/volumes/attachments.cpp planner/volumes/claims.cpp planner/volumes/leases.cpp planner/volumes/records.cpp
   LINK skep_update skep_identity skep_orchestrator skep_scheduler skep_dispatcher skep_store_codec

@@ -17,6 +17,7 @@ import textwrap
 # For a word of a usage line, the command that lists its candidates.
 LISTINGS = {
     "SERVICE": "service ls --format={{.Name}}",
+    "STACK": "stack ls --format={{.Name}}",
     "NODE": "node ls --format={{.Hostname}}",
     "NETWORK": "network ls --format={{.Name}}",
     "VOLUME": "volume ls --format={{.Name}}",

@@ -367,6 +367,8 @@ FOREIGN_TEXT = {
 # Lines that search a message but decide nothing, with the reason.
 SEARCHES_ALLOWED = {
     "if (text.starts_with(part)) text.remove_prefix(part.size());": "shortens the path of a field for display",
+    'if (output && output->find("ead-only file system") != std::string::npos && has_files(task))':
+        "adds a hint below the output of a user's program",
 }
 # The conformance kit is a test: it checks that a driver's messages name what is wrong.
 MESSAGE_READERS = r"(core|compose|daemon|cli|features|plugins|sdk|web|lib/(?!conformance/))"

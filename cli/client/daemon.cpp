@@ -153,8 +153,8 @@ Result<Json> Daemon::upload(std::string_view path, std::string_view bytes) const
   return exchange(Method::post, path, bytes, upload_options());
 }
 
-Result<Json> Daemon::upload_file(std::string_view path, int file) const {
-  return exchange(Method::post, path, {}, upload_options(file));
+Result<Json> Daemon::upload_file(std::string_view path, int file, Method method) const {
+  return exchange(method, path, {}, upload_options(file));
 }
 
 Result<HttpCall> Daemon::begin_post(std::string_view path, std::string_view body,

@@ -86,7 +86,7 @@ struct Daemon {
   // Sends raw bytes and returns the JSON response.
   Result<Json> upload(std::string_view path, std::string_view bytes) const;
   // Sends all that can be read from `file`, without keeping it in memory.
-  Result<Json> upload_file(std::string_view path, int file) const;
+  Result<Json> upload_file(std::string_view path, int file, Method method = Method::post) const;
 
   // As EngineClient::call(): the body isn't parsed, and an error has only the daemon's own message.
   Result<Response> call(Method method, std::string_view path, std::string_view body = {},

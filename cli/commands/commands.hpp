@@ -56,6 +56,7 @@ Action declare_service_logs(const Command& command, const Daemon& daemon);
 Result<int> list_services(const LsOptions& options, const Daemon& daemon);
 void add_stats_command(Command root, const Daemon& daemon);
 void add_status_command(Command root, const Daemon& daemon);
+void add_copy_command(Command parent, const Daemon& daemon);
 void add_exec_command(Command parent, const Daemon& daemon);
 void add_run_command(Command parent, const Daemon& daemon);
 // Implements `snapshot save`. If `passphrase_file` is unset, it asks the user for the passphrase.

@@ -34,6 +34,10 @@ skep service rebalance web
 skep service rm web
 # Undo the last update
 skep service rollback web
+# Give a service new tasks, one at a time
+skep service restart web
+# Find an error, also in tasks of last week
+skep service logs --grep 'out of memory' web
 # Try a nightly job without waiting for the night
 skep service run report
 # Run five replicas
@@ -65,6 +69,10 @@ skep stack rm shop
 skep stack rollback --to 3 shop
 # See how many replicas of the stack's services are running
 skep stack services shop
+# Stop a staging copy, and keep its data and its numbers of replicas
+skep stack stop staging
+# Start it again
+skep stack start staging
 
 # See which nodes are up, and which manager is the leader
 skep node ls
@@ -241,6 +249,10 @@ skep container wait proxy
 skep ps --all-nodes
 # Open a shell in a container
 skep exec -it proxy sh
+# Fetch a file from the only task of a service
+skep cp shop_db:/tmp/dump.sql .
+# Copy a folder into a container
+skep container cp ./certs proxy:/etc/nginx/
 # Tell nginx to read its configuration again
 skep kill --signal HUP proxy
 # Print the last 20 lines, and then follow the log

@@ -19,6 +19,7 @@
 #include "cli/commands/task_rows.hpp"
 #include "cli/output/terminal.hpp"
 #include "cli/values.hpp"
+#include "core/base/printable.hpp"
 
 namespace skep::cli {
 namespace {
@@ -35,6 +36,7 @@ struct ServiceLogLine {
   std::string node;
   std::string service;
   std::string task;
+  std::string slot;  // only of a task that has left the history
   std::string text;
 };
 
@@ -61,6 +63,8 @@ std::optional<ServiceLogLine> parse_service_log_line(std::string_view line) {
       parsed.service = value;
     } else if (name == "com.docker.swarm.task.id") {
       parsed.task = value;
+    } else if (name == "skep.slot") {
+      parsed.slot = value;
     } else {
       parsed.details.append(parsed.details.empty() ? "" : ",").append(pair);
     }
@@ -83,6 +87,7 @@ struct LogOptions {
   std::optional<std::string> since;
   std::optional<std::string> until;
   std::optional<std::string> tail;
+  std::optional<std::string> grep;  // for services only
 
   void declare(const Command& command) {
     command.flag("-f,--follow", follow, "Follow log output");
@@ -91,6 +96,8 @@ struct LogOptions {
     command.text("--since", since, "string",
                  "Show logs since timestamp (e.g. \"2013-01-02T13:23:37Z\") or relative (e.g. "
                  "\"42m\" for 42 minutes)");
+    command.text("--until", until, "string",
+                 "Show logs before a timestamp or relative (e.g. \"42m\" for 42 minutes)");
     command.text("-n,--tail", tail, "string",
                  "Number of lines to show from the end of the logs (default \"all\")");
   }
@@ -100,6 +107,7 @@ struct LogOptions {
     if (follow) out += "&follow=1";
     if (timestamps) out += "&timestamps=1";
     if (details) out += "&details=1";
+    if (grep) out += "&grep=" + url_escape(*grep);
     if (since) {
       SKEP_TRY_ASSIGN(const std::string moment, parse_moment(*since, now()));
       out += "&since=" + moment;
@@ -140,7 +148,7 @@ Result<int> container_logs(const LogOptions& options, const std::string& name,
                            const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const std::string query, options.query());
   const std::string path = "/containers/" + url_escape(name);
-  SKEP_TRY_ASSIGN(const Json container, daemon.get(path + "/json"));
+  SKEP_TRY_ASSIGN(const Json container, daemon.get(path + "/json?service=1"));
   SKEP_TRY(
       copy_logs(daemon, path + "/logs" + query, !flag_at(container, "/Config/Tty"), write_log));
   return 0;
@@ -171,11 +179,14 @@ class ServiceLogPrinter {
     if (!line) return text;
     std::string& origin = origins_[line->task];
     if (origin.empty()) {
-      const Result<Json> task = daemon_.get("/tasks/" + url_escape(line->task));
       origin = names_.service(line->service);
       // As in Docker, all tasks of a global service show slot 0. The node name, which is appended
       // below, tells them apart.
-      if (task) origin += "." + std::to_string(integer_at(*task, "/Slot"));
+      if (!line->slot.empty()) {
+        origin += "." + model::printable(line->slot);
+      } else if (const Result<Json> task = daemon_.get("/tasks/" + url_escape(line->task))) {
+        origin += "." + std::to_string(integer_at(*task, "/Slot"));
+      }
       if (!options_.no_task_ids)
         origin += "." + (options_.no_trunc ? line->task : short_id(line->task));
       origin += "@" + names_.node(line->node);
@@ -207,6 +218,9 @@ Result<int> service_logs(const LogOptions& options, const std::string& name, con
   const bool tty = flag_at(*subject, "/Spec/TaskTemplate/ContainerSpec/TTY") ||
                    flag_at(*subject, "/Spec/ContainerSpec/TTY");
   path += "/logs" + query;
+  // --tail counts for each task, and whoever asks for the last lines doesn't mean those of a week.
+  if (options.tail.value_or("all") == "all" || options.since || options.until || options.grep)
+    path += "&former=1";
   if (options.raw) {
     SKEP_TRY(copy_logs(daemon, path, !tty, write_log));
     return 0;
@@ -224,8 +238,6 @@ void add_log_command(Command parent, const Daemon& daemon) {
   const Command command = parent.command("logs", "Fetch the logs of a container", "CONTAINER");
   LogOptions& options = command.own<LogOptions>();
   options.declare(command);
-  command.text("--until", options.until, "string",
-               "Show logs before a timestamp or relative (e.g. \"42m\" for 42 minutes)");
   command.run(
       [&](const Strings& arguments) { return container_logs(options, arguments[0], daemon); });
 }
@@ -239,6 +251,7 @@ void add_service_logs(const Command& group, const Daemon& daemon) {
 Action declare_service_logs(const Command& command, const Daemon& daemon) {
   LogOptions& options = command.own<LogOptions>();
   options.declare(command);
+  command.text("--grep", options.grep, "string", "Show only the lines with this text, in any case");
   command.flag("--raw", options.raw, "Do not put the task and node before each line");
   command.flag("--no-resolve", options.no_resolve, "Show ids instead of names");
   command.flag("--no-task-ids", options.no_task_ids, "Leave out the tasks' ids");

@@ -16,9 +16,11 @@
 #include "cli/commands/commands.hpp"
 #include "cli/commands/mount_option.hpp"
 #include "cli/commands/option_table.hpp"
+#include "cli/commands/process.hpp"
 #include "cli/commands/service_options.hpp"
 #include "cli/output/terminal.hpp"
 #include "core/base/text.hpp"
+#include "core/rules/host_grants.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/json.hpp"
 
@@ -30,22 +32,6 @@ namespace {
 // Code shared by `skep exec` and `skep run`: the options for the container's process, and copying
 // between its stdio and ours. Signals are read from a signalfd, so that one poll() waits for both
 // signals and data.
-
-struct ProcessOptions {
-  void declare(const Command& command);
-  // The request fields that run and exec share. `arguments`: the container or image, then the
-  // command.
-  Result<Json> body(const Strings& arguments) const;
-  Status check_terminal() const;  // fails if the options need a terminal and stdin isn't a terminal
-
-  bool interactive = false;
-  bool tty = false;
-  bool detach = false;
-  bool privileged = false;
-  Strings env;
-  Strings env_files;
-  OptionTable table;
-};
 
 constexpr OptionRow kProcessOptions[] = {
     {"-u,--user", Takes::text, "/User", "Username or UID (format: \"<name|uid>[:<group|gid>]\")"},
@@ -69,14 +55,20 @@ void send_signal(const Daemon& daemon, const std::string& object, uint32_t numbe
   if (!sent) std::fprintf(stderr, "%s\n", sent.error().message.c_str());
 }
 
+}  // namespace
+
 void ProcessOptions::declare(const Command& command) {
   table.declare(command, kProcessOptions);
+  command.list("-e,--env", env, "list", "Set environment variables");
+  command.list("--env-file", env_files, "list", "Read in a file of environment variables");
+}
+
+void ProcessOptions::declare_as_docker(const Command& command) {
+  declare(command);
   command.flag("-i,--interactive", interactive, "Keep STDIN open even if not attached");
   command.flag("-t,--tty", tty, "Allocate a pseudo-TTY");
   command.flag("-d,--detach", detach, "Detached mode: run command in the background");
   command.flag("--privileged", privileged, "Give extended privileges to the command");
-  command.list("-e,--env", env, "list", "Set environment variables");
-  command.list("--env-file", env_files, "list", "Read in a file of environment variables");
 }
 
 Result<Json> ProcessOptions::body(const Strings& arguments) const {
@@ -103,10 +95,6 @@ Status ProcessOptions::check_terminal() const {
   return fail(ErrorKind::invalid, "the input device is not a TTY; leave out -t");
 }
 
-// Copies stdio until the daemon closes the connection, and restores our terminal on return. Returns
-// whether the user pressed the detach keys. `object` is the API path, "/exec/ID" or
-// "/containers/ID", to which our terminal's size is sent. If `object` is a container without a
-// terminal, the signals that we receive are forwarded to the container.
 Result<bool> copy_streams(const Daemon& daemon, const ProcessOptions& options,
                           const std::string& object, Connection& connection) {
   std::optional<RawMode> raw;
@@ -155,6 +143,20 @@ Result<bool> copy_streams(const Daemon& daemon, const ProcessOptions& options,
   return detached;
 }
 
+Result<int> awaited_exit(HttpCall& wait) {
+  if (const Status read = wait.read_all(); !read)
+    return fail(read.error().within("the connection ended before the container did"));
+  const Json end = parse_json<Json>(wait.response().body, {.members = 16});
+  const std::string error = text_at(end, "/Error/Message");
+  if (!error.empty()) return fail(ErrorKind::unavailable, error);
+  if (end.contains("StatusCode")) return static_cast<int>(integer_at(end, "/StatusCode"));
+  return fail(
+      ErrorKind::unavailable,
+      "the connection ended before the container did; see with `skep ps -a` whether it still runs");
+}
+
+namespace {
+
 // --- run
 //
 // `skep run`: creates a standalone container and starts it. It has only the everyday options.
@@ -198,6 +200,22 @@ Result<Json> restart_policy(const std::string& text) {
   return Json{{"Name", text.substr(0, colon)}, {"MaximumRetryCount", *count}};
 }
 
+Result<Json> gpu_request(const std::string& text) {
+  constexpr std::string_view kIds = "device=";
+  if (text.starts_with(kIds))
+    return Json{{"DeviceIDs", model::split(text.substr(kIds.size()), ',')}};
+  const std::optional<int64_t> count = text == "all" ? -1 : model::parse_number<int64_t>(text);
+  if (!count) return fail(ErrorKind::invalid, "expected all, a count, or device=ID[,ID...]");
+  return Json{{"Count", *count}};
+}
+
+Result<Json> device_mapping(const std::string& text) {
+  const model::Device device = model::parse_device(text);
+  return Json{{"PathOnHost", device.source},
+              {"PathInContainer", device.target},
+              {"CgroupPermissions", device.permissions}};
+}
+
 constexpr OptionRow kRunOptions[] = {
     {"--network", Takes::text, "/HostConfig/NetworkMode", "Connect the container to a network",
      "network"},
@@ -205,6 +223,10 @@ constexpr OptionRow kRunOptions[] = {
     {"--restart", Takes::text, "/HostConfig/RestartPolicy",
      "When to restart it: no, on-failure[:COUNT], unless-stopped or always", "string",
      &restart_policy},
+    {"--gpus", Takes::text, "/HostConfig/DeviceRequests/0",
+     "GPUs by CDI: all, a count, or device=ID[,ID...]", "gpu-request", &gpu_request},
+    {"--device", Takes::list, "/HostConfig/Devices",
+     "Add a device of the node: a path, or a CDI name", "list", &device_mapping},
     {"-l,--label", Takes::pairs, "/Labels", "Set a label on the container"},
     {"--mount", Takes::list, "/HostConfig/Mounts", "Attach a filesystem mount to the container",
      "mount", &parse_mount},
@@ -254,19 +276,6 @@ Result<std::string> create_to_run(const Daemon& daemon, const RunOptions& option
   return text_at(made, "/Id");
 }
 
-// Reads the exit code from the response to /wait.
-Result<int> awaited_exit(HttpCall& wait) {
-  if (const Status read = wait.read_all(); !read)
-    return fail(read.error().within("the connection ended before the container did"));
-  const Json end = parse_json<Json>(wait.response().body, {.members = 16});
-  const std::string error = text_at(end, "/Error/Message");
-  if (!error.empty()) return fail(ErrorKind::unavailable, error);
-  if (end.contains("StatusCode")) return static_cast<int>(integer_at(end, "/StatusCode"));
-  return fail(
-      ErrorKind::unavailable,
-      "the connection ended before the container did; see with `skep ps -a` whether it still runs");
-}
-
 Result<int> run_container(const RunOptions& options, const Strings& arguments,
                           const Daemon& daemon) {
   const ProcessOptions& process = options.process;
@@ -306,7 +315,7 @@ void add_run_command(Command parent, const Daemon& daemon) {
   const Command command = parent.command("run", "Create and run a new container from an image",
                                          "IMAGE [COMMAND] [ARG...]");
   RunOptions& options = command.own<RunOptions>();
-  options.process.declare(command);
+  options.process.declare_as_docker(command);
   options.table.declare(command, kRunOptions);
   command.flag("--rm", options.remove,
                "Remove the container and its anonymous volumes when it exits");
@@ -370,7 +379,7 @@ void add_exec_command(Command parent, const Daemon& daemon) {
   const Command command = parent.command("exec", "Execute a command in a running container",
                                          "CONTAINER COMMAND [ARG...]");
   ProcessOptions& options = command.own<ProcessOptions>();
-  options.declare(command);
+  options.declare_as_docker(command);
   command.run([&](const Strings& arguments) { return exec(options, arguments, daemon); });
 }
 

@@ -1,5 +1,5 @@
-// `skep service`: create, ls, ps, inspect, scale, update, rollback, promote, abort, rebalance, run
-// and rm.
+// `skep service`: create, ls, ps, inspect, scale, update, rollback, promote, abort, rebalance,
+// restart, run and rm.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/core.h>
 
@@ -22,6 +22,7 @@
 #include "core/base/text.hpp"
 #include "core/model/rollout.hpp"
 #include "core/rules/image_reference.hpp"
+#include "core/rules/networks.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::cli {
@@ -118,6 +119,23 @@ std::string replica_counts(const Json& service) {
   const int64_t most = integer_at(service, "/Spec/TaskTemplate/Placement/MaxReplicas");
   if (most > 0) counts += fmt::format(" (max {} per node)", most);
   return counts;
+}
+
+// As in Docker, the ports on all nodes. Also those that are tied to one address, such as 127.0.0.1.
+std::string ports_text(const Json& service) {
+  std::string text = ingress_ports_text(array_at(service, "/Endpoint/Ports"));
+  const std::string tied = text_at(service, "/Spec/Labels/" + std::string(model::kAddressLabel));
+  for (const Json& port : array_at(service, "/Spec/EndpointSpec/Ports")) {
+    const std::string number = ":" + std::to_string(integer_at(port, "/PublishedPort")),
+                      protocol = text_at(port, "/Protocol");
+    for (const std::string& entry : model::split(tied, ',')) {
+      if (entry.ends_with(number + "/" + protocol) || entry.ends_with(number))
+        model::append_item(text, ", ",
+                           fmt::format("{}->{}/{}", entry.substr(0, entry.find('/')),
+                                       integer_at(port, "/TargetPort"), protocol));
+    }
+  }
+  return text;
 }
 
 Result<int> list_tasks(const TaskListOptions& options, const Strings& names, const Daemon& daemon) {
@@ -301,6 +319,16 @@ Result<bool> rebalance(const Daemon& daemon, const Json& service) {
   return moves != 0;
 }
 
+Result<bool> restart_tasks(const Daemon& daemon, const Json& service) {
+  Json spec = value_at(service, "/Spec");
+  if (value_at(spec, "/Labels").contains(model::kStoppedLabel))
+    return fail(ErrorKind::conflict,
+                text_at(spec, "/Name") + " is stopped; use `skep stack start`");
+  spec["TaskTemplate"]["ForceUpdate"] = integer_at(spec, "/TaskTemplate/ForceUpdate") + 1;
+  SKEP_TRY(send_update(daemon, service, spec, "&registryAuthFrom=spec"));
+  return true;
+}
+
 struct SteeringOptions {
   bool detach = false;
   bool quiet = false;
@@ -409,6 +437,7 @@ void add_changing(const Command& group, const Daemon& daemon) {
     });
   };
   add_steering("rollback", "Revert changes to a service's configuration", &roll_back);
+  add_steering("restart", "Replace a service's tasks, as an update would", &restart_tasks);
   add_steering("promote", "Let an update go on after its canaries", &promote_canary);
   add_steering("abort", "Roll back an update that has canaries", &abort_canary);
   add_steering("rebalance", "Move tasks until a service is spread evenly", &rebalance);
@@ -435,7 +464,7 @@ Result<int> list_services(const LsOptions& options, const Daemon& daemon) {
                     {"Image", image},
                     {"LastRun", last_run_text(service, now())},
                     {"NextRun", next_run_text(service, now())},
-                    {"Ports", ingress_ports_text(array_at(service, "/Endpoint/Ports"))}});
+                    {"Ports", ports_text(service)}});
   }
   sort_rows(rows, "/Name");
   std::vector<Column> columns = {{"ID", "ID"},       {"NAME", "Name"},

@@ -7,8 +7,11 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands/commands.hpp"
+#include "cli/commands/task_rows.hpp"
 #include "cli/output/listing.hpp"
+#include "cli/values.hpp"
 #include "core/base/printable.hpp"
+#include "core/base/text.hpp"
 
 namespace skep::cli {
 namespace {
@@ -50,6 +53,26 @@ void print_checks(const Json& status, const StatusOptions& options) {
                 options.all ? "" : ": skep status --all");
 }
 
+// Quotes the end of the log of each task that began a run of failures, since that often names the cause.
+void quote_first_failures(const Json& problems, const Daemon& daemon) {
+  const RequestOptions brief{.timeout = std::chrono::seconds(1)};
+  std::set<std::string> asked;
+  for (const Json& problem : problems) {
+    const std::string id = text_at(problem, "/Task");
+    if (id.empty() || asked.size() == kProblemsShownMax || !asked.insert(id).second) continue;
+    const Result<Json> task = daemon.exchange(Method::get, "/tasks/" + url_escape(id), {}, brief);
+    if (!task || !flag_at(*task, "/FirstFailure")) continue;
+    const Result<std::string> output = last_output(daemon, *task, brief);
+    if (!output) return;  // a monitor doesn't wait for more nodes that don't answer
+    Strings lines = model::split(model::replace_all(*output, "\r", ""), '\n');
+    std::erase(lines, "");
+    if (lines.empty()) continue;
+    std::printf("%s\n", model::printable("The first failure of " + text_at(problem, "/Name") +
+                                         " ended with: " + ellipsis(lines.back(), 200))
+                            .c_str());
+  }
+}
+
 Result<int> show_status(const StatusOptions& options, const Daemon& daemon) {
   const RequestOptions brief{.timeout = std::chrono::seconds(9)};  // monitors give up after 10 s
   SKEP_TRY_ASSIGN(const Json status, daemon.exchange(Method::get, "/skep/v1/status", {}, brief));
@@ -66,6 +89,7 @@ Result<int> show_status(const StatusOptions& options, const Daemon& daemon) {
                           : "CRITICAL",
               model::printable(worst).c_str());
   print_checks(status, options);
+  quote_first_failures(problems, daemon);
   return code;
 }
 

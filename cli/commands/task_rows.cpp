@@ -48,15 +48,10 @@ std::string task_ports(const Json& task) {
   return out;
 }
 
-// Fetches the last five lines of a task's log, from both stdout and stderr.
-Result<std::string> last_output(const Daemon& daemon, const Json& task) {
-  const std::string path = "/tasks/" + text_at(task, "/ID") + "/logs?stdout=1&stderr=1&tail=5";
-  SKEP_TRY_ASSIGN(const Response response, daemon.call(Method::get, path));
-  if (flag_at(task, "/Spec/ContainerSpec/TTY")) return response.body;
-  std::string text;
-  SKEP_TRY(FramedStream().feed(response.body,
-                               [&text](OutputStream, std::string_view bytes) { text += bytes; }));
-  return text;
+// Whether the task has configs or secrets, as which a Compose project's single files are sent.
+bool has_files(const Json& task) {
+  return !array_at(task, "/Spec/ContainerSpec/Configs").empty() ||
+         !array_at(task, "/Spec/ContainerSpec/Secrets").empty();
 }
 
 model::WallTime creation_time(const Json& task) {
@@ -107,6 +102,17 @@ void print_cut_errors(const Json& tasks, TaskNames& names) {
 }
 
 }  // namespace
+
+Result<std::string> last_output(const Daemon& daemon, const Json& task,
+                                const RequestOptions& options) {
+  const std::string path = "/tasks/" + text_at(task, "/ID") + "/logs?stdout=1&stderr=1&tail=5";
+  SKEP_TRY_ASSIGN(const Response response, daemon.call(Method::get, path, {}, options));
+  if (flag_at(task, "/Spec/ContainerSpec/TTY")) return response.body;
+  std::string text;
+  SKEP_TRY(FramedStream().feed(response.body,
+                               [&text](OutputStream, std::string_view bytes) { text += bytes; }));
+  return text;
+}
 
 std::string TaskNames::name(const std::string& kind, const std::string& id, std::string_view path) {
   if (!resolve_ || id.empty()) return id;
@@ -193,11 +199,11 @@ void print_last_failures(const Daemon& daemon, const Json& tasks, const TaskList
   };
   std::fflush(stdout);
   TaskNames names(daemon, !options.no_resolve);
-  for (const auto& [service, task] : latest_by_service(tasks, has_failed)) {
-    const Result<std::string> output = last_output(daemon, *task);
-    if (output && output->empty()) continue;
-    std::string text = "\nLast lines of the failed task " + names.task(*task) + "." +
-                       short_id(text_at(*task, "/ID")) + ":\n";
+  const auto print = [&](const Json& task, const std::string& which) {
+    const Result<std::string> output = last_output(daemon, task);
+    if (output && output->empty()) return;
+    std::string text = "\nLast lines of the " + which + " " + names.task(task) + "." +
+                       short_id(text_at(task, "/ID")) + ":\n";
     std::istringstream lines(output ? *output : "(" + output.error().message + ")");
     for (std::string line; std::getline(lines, line);) {
       if (line.ends_with('\r')) line.pop_back();
@@ -205,7 +211,17 @@ void print_last_failures(const Daemon& daemon, const Json& tasks, const TaskList
       line = model::printable(line);
       text += "  " + (options.no_trunc ? line : ellipsis(line, kLineCharactersMax)) + "\n";
     }
+    // The text is the C library's, in the output of the user's program.
+    if (output && output->find("ead-only file system") != std::string::npos && has_files(task))
+      text += "If it writes to a ./file of its Compose file, add :rw to that mount.\n";
     std::fputs(text.c_str(), stderr);
+  };
+  const auto firsts =
+      latest_by_service(tasks, [](const Json& task) { return flag_at(task, "/FirstFailure"); });
+  for (const auto& [service, task] : latest_by_service(tasks, has_failed)) {
+    const auto first = firsts.find(service);
+    if (first != firsts.end() && first->second != task) print(*first->second, "first failed task");
+    print(*task, "failed task");
   }
 }
 

@@ -71,4 +71,8 @@ enum class HistoryMark { branch, none };
 // Sorts by name, then newest first. With `branch`, prefixes a slot's earlier tasks with " \_ ".
 void arrange(std::vector<TaskLine>& lines, HistoryMark mark);
 
+// Fetches the last five lines of a task's log, from both stdout and stderr. `task` is as the API has it.
+Result<std::string> last_output(const Daemon& daemon, const Json& task,
+                                const RequestOptions& options = {});
+
 }  // namespace skep::cli

@@ -122,7 +122,8 @@ std::vector<std::string> volumes_at_stake(const Json& records, const Json& volum
     });
     const VolumeSite::Kind kind = volume_kind(volume);
     if (record == records.end() ? kind == VolumeSite::Kind::local
-                                : !flag_at(*record, "/Shared") && kind != VolumeSite::Kind::shared)
+                                : !flag_at(*record, "/Shared") && !flag_at(*record, "/Unwritten") &&
+                                      kind != VolumeSite::Kind::shared)
       names.push_back(name);
   }
   return names;

@@ -69,4 +69,13 @@ Status NewFile::keep() {
   return or_error(ErrorKind::internal, os::sync_path(folder_));
 }
 
+Result<Descriptor> unnamed_file() {
+  std::string folder = environment_value("TMPDIR");
+  if (folder.empty()) folder = "/var/tmp";
+  std::string path = folder + "/skep-XXXXXX";
+  Descriptor file(::mkostemp(path.data(), O_CLOEXEC));
+  if (!file || ::unlink(path.c_str()) != 0) return fail_errno("can't create a file in " + folder);
+  return Result<Descriptor>(std::move(file));
+}
+
 }  // namespace skep::cli

@@ -39,4 +39,7 @@ class NewFile {
 // Writes all of `bytes` to the descriptor `file`. `name` identifies the file in error messages.
 Status write_fully(int file, std::string_view bytes, const std::string& name);
 
+// Creates a file without a name, in TMPDIR or else /var/tmp: /tmp is often in memory.
+Result<Descriptor> unnamed_file();
+
 }  // namespace skep::cli

@@ -251,7 +251,10 @@ Status build_images(const Daemon& daemon, const BuildRequest& request) {
       images[build->image].push_back(*image);
     }
   }
-  for (const auto& [name, platforms] : images) SKEP_TRY(files.push(daemon, name, platforms));
+  for (const auto& [name, platforms] : images) {
+    SKEP_TRY_ASSIGN(const std::string report, files.push(daemon, name, platforms));
+    say(report);
+  }
   return {};
 }
 

@@ -93,6 +93,31 @@ class StackClient {
   StackClient(const Daemon& daemon, std::string name, const WaitOptions& options)
       : daemon_(daemon), name_(std::move(name)), options_(options) {}
 
+  // Warnings come last, where they are seen.
+  ~StackClient() {
+    for (const std::string& text : warnings_) say("WARNING: " + text, stderr);
+  }
+  void warn(const std::string& text) {
+    if (std::ranges::count(warnings_, text) == 0) warnings_.push_back(text);
+  }
+  // Prints a line, unless the user wants only warnings.
+  void tell(const std::string& text, FILE* file = stdout) const {
+    if (!options_.quiet || options_.dry_run) say(text, file);
+  }
+
+  const Json& services_before() const { return services_before_; }
+  // Prints the notes that no earlier deploy of this stack has printed. A dry run prints all, and so
+  // does a deploy that was refused, since one of them may be the reason.
+  void print_notes(const compose::Translation& translation) const {
+    const Json& known = array_at(answer_, "/KnownNotes");
+    for (const std::string& note : translation.notes) {
+      if (options_.dry_run || std::count(known.begin(), known.end(), compose::note_hash(note)) == 0)
+        tell("note: " + note, stderr);
+    }
+    for (const std::string& detail : options_.dry_run ? translation.details : Strings())
+      tell("note: " + detail, stderr);
+  }
+
   // Records which services run, so that watch() waits for those that this command takes down without
   // changing them, such as the sidecar of a service whose volume is refilled.
   Status note_running() {
@@ -109,17 +134,17 @@ class StackClient {
                              (options_.dry_run ? "&dry-run=1" : "");
     SKEP_TRY_ASSIGN(answer_, daemon_.exchange(Method::post, path, compact(body),
                                               {.timeout = std::chrono::minutes(3)}));
-    print_warnings_of(answer_);
+    for (const Json& warning : array_at(answer_, "/Warnings")) warn(text_at(warning, ""));
     bool any = false;
     for (const Json& change : array_at(answer_, "/Changes")) {
       if (text_at(change, "/Action") == "keep") continue;
       any = true;
-      say(text_at(change, "/Action") + " " + text_at(change, "/Kind") + " " +
-          text_at(change, "/Name") + (flag_at(change, "/Restarts") ? ", with new tasks" : ""));
+      tell(text_at(change, "/Action") + " " + text_at(change, "/Kind") + " " +
+           text_at(change, "/Name") + (flag_at(change, "/Restarts") ? ", with new tasks" : ""));
       if (options_.dry_run) std::ranges::for_each(array_at(change, "/Fields"), &print_field);
     }
     if (!any || options_.dry_run)
-      say(any ? "This was a dry run: nothing was changed." : "Nothing to change.");
+      tell(any ? "This was a dry run: nothing was changed." : "Nothing to change.");
     return {};
   }
 
@@ -129,10 +154,11 @@ class StackClient {
     const model::WallTime deadline = options_.deadline();
     Rollout rollout(kind, answer_["Changes"], tasks_before_, deadline);
     rollout.expect_back(services_before_);
+    Json last_tasks;
     const auto poll = [&]() -> Result<ProgressStep> {
       const Result<Json> tasks = folded_tasks({"_up-to-date=true"});
       const Result<Json> services = tasks ? stack_objects(daemon_, name_, "services") : tasks;
-      if (services) return rollout.step(*services, *tasks, now());
+      if (services) return rollout.step(*services, last_tasks = *tasks, now());
       if (services.error().kind == ErrorKind::denied || now() > deadline)
         return fail(services.error());
       // Retry: the error may be temporary, as during a leader election.
@@ -143,6 +169,11 @@ class StackClient {
       if (const auto tasks = folded_tasks({"service=" + rollout.culprit()}))
         print_last_failures(daemon_, *tasks, {});
     }
+    for (const Json& task : last_tasks) {
+      const auto refusal = condition_text(task, model::ConditionKind::edit_refused);
+      if (refusal && (!end || text_at(task, "/DesiredState") == "running"))
+        warn(refused_edit_warning(*refusal));
+    }
     if (!end) return fail(end.error());
     if (*end == ProgressEnd::waiting) {
       say("It goes on in the background, and won't be rolled back. See `skep stack ps " + name_ +
@@ -151,10 +182,10 @@ class StackClient {
     }
     SKEP_TRY(check_still_newest());
     const Strings& down = rollout.passed_over();
-    say("Stack " + name_ + (kind == Rollout::Kind::deploy ? " is up, at" : " is rolled back, as") +
-        " revision " + compact(answer_["Revision"]) +
-        (down.empty() ? "."
-                      : ", except for what wasn't up before: " + model::join(down, ", ") + "."));
+    tell("Stack " + name_ + (kind == Rollout::Kind::deploy ? " is up, at" : " is rolled back, as") +
+         " revision " + compact(answer_["Revision"]) +
+         (down.empty() ? "."
+                       : ", except for what wasn't up before: " + model::join(down, ", ") + "."));
     return 0;
   }
 
@@ -202,6 +233,19 @@ class StackClient {
     return code.value_or(0);
   }
 
+  // Stops the stack's services, and waits until no task runs.
+  Result<int> stop() {
+    SKEP_TRY(send("stop?", Json::object()));
+    if (options_.detach) return 0;
+    SKEP_TRY(wait_for_tasks([](const Json& task) {
+      return model::is_among(text_at(task, "/Status/State"), "starting running") &&
+             text_at(task, "/DesiredState") != "running";
+    }));
+    tell("Stack " + name_ + " is stopped. `skep stack start " + name_ +
+         "` or a deploy starts it again.");
+    return 0;
+  }
+
  private:
   // Lists the stack's tasks in a short ("folded") form. If several replicas have tasks that are
   // alike, the daemon lists only one of those replicas, and says how many it stands for
@@ -223,6 +267,11 @@ class StackClient {
   // Waits until the stack has no tasks. Otherwise the next deploy could start a database while its
   // old task is still stopping.
   Status wait_until_gone() {
+    return wait_for_tasks([](const Json&) { return true; });
+  }
+
+  // Waits until `is_awaited` holds for none of the stack's tasks.
+  Status wait_for_tasks(bool (*is_awaited)(const Json& task)) {
     const model::WallTime deadline = options_.deadline();
     const auto poll = [&]() -> Result<ProgressStep> {
       SKEP_TRY_ASSIGN(const Json tasks, folded_tasks());
@@ -230,7 +279,8 @@ class StackClient {
         return fail(ErrorKind::deadline, "tasks of " + name_ +
                                              " are still stopping; see `skep node ls` for a node "
                                              "that is down, or allow more time with --timeout");
-      if (tasks.empty()) return ProgressStep{.end = ProgressEnd::succeeded};
+      if (std::none_of(tasks.begin(), tasks.end(), is_awaited))
+        return ProgressStep{.end = ProgressEnd::succeeded};
       return ProgressStep{{{name_, "waiting for its tasks to stop", {}}}};
     };
     SKEP_TRY(show_progress(poll, {options_.quiet}));
@@ -241,6 +291,7 @@ class StackClient {
   const std::string name_;
   const WaitOptions& options_;
   Json services_before_, tasks_before_, answer_;
+  Strings warnings_;
 };
 
 Result<std::string> login_for(const DeployOptions& options, const std::string& image) {
@@ -257,7 +308,7 @@ Status build_missing_images(const Daemon& daemon, const DeployOptions& options,
     if (!options.build && !build.always &&
         daemon.exchange(Method::get, "/distribution/" + url_escape(build.image) + "/json", {},
                         {{{"X-Registry-Auth", login}}})) {
-      say("note: the image " + build.image + " exists; --build builds it again", stderr);
+      if (!options.wait.quiet) say("keep image " + build.image + "; --build builds it again");
     } else {
       request.images.insert(build.image);
     }
@@ -270,11 +321,17 @@ Status build_missing_images(const Daemon& daemon, const DeployOptions& options,
 // when a task uses it, so they would miss a volume that was restored or filled beforehand. After a
 // service is renamed, they would also miss its volume as long as the service with the old name
 // exists.
-Status find_filled_volumes(const Daemon& daemon, const Json& services) {
+Status find_filled_volumes(const Daemon& daemon, const Json& services, StackClient& stack) {
   SKEP_TRY_ASSIGN(const Json volume_nodes, daemon.get("/skep/v1/volume-nodes"));
   std::map<std::string, std::set<std::string>> users;  // the services that have had each volume
   for (const Json& record : volume_nodes)
     users[text_at(record, "/Volume")].insert(text_at(record, "/Service"));
+  // A folder that the managers know as unwritten is on no node in particular.
+  SKEP_TRY_ASSIGN(const Json records, daemon.get("/skep/v1/volume-records"));
+  std::set<std::string> unwritten;
+  for (const Json& record : records) {
+    if (flag_at(record, "/Unwritten")) unwritten.insert(text_at(record, "/Name"));
+  }
   for (const Json& spec : services) {
     const std::string policy = text_at(spec, "/Labels/skep.volumes");
     const bool is_single = !(value_at(spec, "/Mode/Replicated/Replicas") > 1);
@@ -283,14 +340,15 @@ Status find_filled_volumes(const Daemon& daemon, const Json& services) {
       const std::string name = text_at(mount, "/Source");
       const bool is_remote =
           !value_at(mount, "/VolumeOptions/DriverConfig/Options/device").is_null();
-      if (mount["Type"] != "volume" || is_remote || name.find("{{") != name.npos || name.empty() ||
+      if (mount["Type"] != "volume" || is_remote || unwritten.contains(name) ||
+          name.find("{{") != name.npos || name.empty() ||
           (policy == "share" && users.contains(name)) ||
           !users[name].insert(text_at(spec, "/Name")).second)
         continue;
       const Result<VolumeSite> site =
           find_volume(daemon, {}, name, VolumeAccess::read,
                       "choose a node with a placement constraint, if it has data");
-      if (!site) say("WARNING: " + site.error().message, stderr);
+      if (!site) stack.warn(site.error().message);
       if (!site || site->kind != VolumeSite::Kind::local) continue;
       const std::string found = "volume " + name + " is on " + site->hostname;
       const Result<Json> recorded = daemon.post(
@@ -299,17 +357,16 @@ Status find_filled_volumes(const Daemon& daemon, const Json& services) {
       if (!recorded)
         return fail(
             recorded.error().within(found + ", which an administrator's deploy must record"));
-      say("note: " + found + ", so its services run there", stderr);
+      stack.tell("note: " + found + ", so its services run there", stderr);
     }
   }
   return {};
 }
 
-Result<int> deploy_project(const DeployOptions& options, const Strings& arguments,
-                           const Daemon& daemon) {
-  SKEP_TRY_ASSIGN(const compose::Project project, options.project.load(arguments));
-  SKEP_TRY_ASSIGN(const compose::Translation translation, compose::translate(project, LocalDisk()));
-  for (const std::string& note : translation.notes) say("note: " + note, stderr);
+// Builds the images, uploads the folders, and sends the deploy. Returns the specs.
+Result<Json> send_project(const DeployOptions& options, const compose::Project& project,
+                          const compose::Translation& translation, const Daemon& daemon,
+                          StackClient& stack) {
   Json body = parse_json<Json>(translation.deploy), logins;
   for (const Json& spec : body["Services"]) {
     SKEP_TRY_ASSIGN(logins[text_at(spec, "/Name")],
@@ -325,25 +382,46 @@ Result<int> deploy_project(const DeployOptions& options, const Strings& argument
   SKEP_TRY(build_missing_images(daemon, options, translation.builds, body["Services"]));
   body["ResolveImage"] = options.resolve_image.value_or("always");
 
-  StackClient stack(daemon, project.name, options.wait);
-  SKEP_TRY(stack.note_running());
-  if (!options.wait.dry_run) SKEP_TRY(find_filled_volumes(daemon, body["Services"]));
-  FolderOptions folders{options.refill, options.wait.dry_run};
+  SKEP_TRY(stack.note_running());  // again, because a build may take long
+  if (!options.wait.dry_run) SKEP_TRY(find_filled_volumes(daemon, body["Services"], stack));
+  FolderOptions folders{options.refill, options.wait.dry_run, options.wait.quiet};
   const auto upload_and_send = [&](Json request) -> Status {
-    SKEP_TRY(send_folders(daemon, project, translation.uploads, folders, request["Services"]));
+    SKEP_TRY_ASSIGN(const Strings warnings,
+                    send_folders(daemon, project, translation.uploads, folders,
+                                 stack.services_before(), request));
     folders.refill.clear();
-    return stack.send("deploy?", request);
+    SKEP_TRY(stack.send("deploy?", request));
+    for (const std::string& warning : warnings) stack.warn(warning);
+    return {};
   };
   // A simultaneous deploy may remove an upload before the services name it.
   for (int retries = translation.uploads.empty() ? 0 : 3;; --retries) {
     const Status sent = upload_and_send(body);
-    if (sent) break;
+    if (sent) return body["Services"];
     if (retries == 0 || sent.error().kind != ErrorKind::not_found) return fail(sent.error());
   }
+}
+
+Result<int> deploy_project(const DeployOptions& options, const Strings& arguments,
+                           const Daemon& daemon) {
+  SKEP_TRY_ASSIGN(const compose::Project project, options.project.load(arguments));
+  StackClient stack(daemon, project.name, options.wait);
+  const Status reached = stack.note_running();
+  std::set<std::string> for_one_machine;
+  for (const Json& service : stack.services_before()) {
+    if (text_at(service, std::string("/Spec/Labels/") + model::kWrittenForLabel) == "machine")
+      for_one_machine.insert(text_at(service, "/Spec/Name"));
+  }
+  SKEP_TRY_ASSIGN(const compose::Translation translation,
+                  compose::translate(project, LocalDisk(), for_one_machine));
+  SKEP_TRY(reached);  // a mistake in the file shows even without a cluster
+  const Result<Json> specs = send_project(options, project, translation, daemon, stack);
+  stack.print_notes(translation);
+  SKEP_TRY(specs);
   if (!options.wait.dry_run) remove_unused_folders(daemon, project.name);
   const Result<int> code = stack.watch(Rollout::Kind::deploy);
   if (code && *code == 0 && !options.wait.detach && !options.wait.dry_run) {
-    const Deployed deployed{body["Services"], options.wait.deadline(), options.wait.quiet};
+    const Deployed deployed{*specs, options.wait.deadline(), options.wait.quiet};
     for (const CliFeature* feature : cli_features()) {
       if (feature->after_deploy) feature->after_deploy(daemon, deployed);
     }
@@ -391,6 +469,22 @@ void add_stack_changes(const Command& group, const Daemon& daemon) {
     StackClient stack(daemon, name, options);
     SKEP_TRY(stack.send("rollback?" + (to ? "to=" + std::to_string(*to) : ""), Json::object()));
     return stack.watch(Rollout::Kind::rollback);
+  });
+
+  const Command stop =
+      group.command("stop", "Stop a stack's services, and keep their settings", "[STACK]");
+  options.declare(stop);
+  stop.run([&](const Strings& arguments) -> Result<int> {
+    SKEP_TRY_ASSIGN(const std::string name, named_stack(arguments));
+    return StackClient(daemon, name, options).stop();
+  });
+  const Command start = group.command("start", "Start a stack that was stopped", "[STACK]");
+  options.declare(start);
+  start.run([&](const Strings& arguments) -> Result<int> {
+    SKEP_TRY_ASSIGN(const std::string name, named_stack(arguments));
+    StackClient stack(daemon, name, options);
+    SKEP_TRY(stack.send("start?", Json::object()));
+    return stack.watch(Rollout::Kind::deploy);
   });
 
   const Command remove =
@@ -511,6 +605,9 @@ void add_stack_commands(Command root, const Daemon& daemon) {
   const Command group = root.group("stack", "Manage stacks, from Compose files");
   const std::string_view one = "[STACK]";
   add_stack_changes(group, daemon);
+  for (const CliFeature* feature : cli_features()) {
+    if (feature->add_stack_commands) feature->add_stack_commands(group, daemon);
+  }
   add_config(group);
   run_on_stack(group.command("export", "Print a running stack as a Compose file", one), daemon,
                &export_found);

@@ -20,8 +20,9 @@ namespace {
 // Every manager stores the files, and every deploy reads them all.
 constexpr off_t kUploadBytesMax = 1 << 30;
 constexpr size_t kUploadFilesMax = 100'000;
-constexpr off_t kUploadPieceBytes = 256 << 10;
+constexpr off_t kUploadPieceBytes = 512 << 10;  // more than kKeysBytesMax
 constexpr size_t kVersionDigits = 24;
+constexpr size_t kKeysBytesMax = 480 << 10;  // fits a secret
 
 struct ListedFile {
   std::string path;
@@ -131,42 +132,92 @@ class LayerWriter {
                                                                         &archive_entry_free};
 };
 
-// Reads all files, and returns their version. Also writes them to `layer`, unless that is null.
-Result<std::string> read_upload(const compose::Upload& upload, LayerWriter* layer) {
+// Appends a file to `tar`, without what differs between two checkouts.
+Status add_key(const std::string& name, const ListedFile& file, const std::string& data,
+               uint32_t own_uid, std::string& tar) {
+  std::string bytes(kKeysBytesMax, '\0');  // outlives the writer, which adds to it when it is freed
+  size_t size = 0;
+  const std::unique_ptr<archive, decltype(&archive_write_free)> writer(archive_write_new(),
+                                                                       &archive_write_free);
+  const std::unique_ptr<archive_entry, decltype(&archive_entry_free)> header(archive_entry_new(),
+                                                                             &archive_entry_free);
+  const bool is_own = file.about.st_uid == own_uid;
+  archive_entry_set_pathname(header.get(), name.c_str());
+  archive_entry_set_mode(header.get(), S_IFREG | (file.about.st_mode & S_IRWXU) |
+                                           ((file.about.st_mode & S_IROTH) != 0 ? 044 : 0));
+  archive_entry_set_uid(header.get(), is_own ? 0 : file.about.st_uid);
+  archive_entry_set_gid(header.get(), is_own ? 0 : file.about.st_gid);
+  archive_entry_set_size(header.get(), std::ssize(data));
+  archive_write_set_format_gnutar(writer.get());
+  archive_write_set_bytes_per_block(writer.get(), 0);
+  const bool is_written =
+      archive_write_open_memory(writer.get(), bytes.data(), bytes.size(), &size) == ARCHIVE_OK &&
+      archive_write_header(writer.get(), header.get()) == ARCHIVE_OK &&
+      archive_write_data(writer.get(), data.data(), data.size()) == std::ssize(data) &&
+      archive_write_finish_entry(writer.get()) == ARCHIVE_OK;
+  tar.append(bytes, 0, size);
+  if (is_written && tar.size() <= kKeysBytesMax) return {};
+  return fail(ErrorKind::too_large, "with " + file.path +
+                                        ", a folder has over 480 KiB of private keys and "
+                                        ".env files, which travel as one secret; mount less of it");
+}
+
+// Reads all files. Also writes them to `layer`, unless that is null.
+Result<FolderContents> read_upload(const compose::Upload& upload, uint32_t own_uid,
+                                   LayerWriter* layer, WithKeys with_keys) {
   SKEP_TRY_ASSIGN(const FileList files, list_upload(upload));
   Sha256 version;
+  std::string keys;
+  std::vector<std::string> key_names;
+  bool has_files = false;
   for (const auto& [name, file] : files) {
-    version.add(fmt::format("{} {} ", file.about.st_mode & (S_IFMT | S_IRWXU | S_IRWXO),
-                            file.about.st_size) +
-                name + '\0' + file.link + '\0');
-    if (layer) SKEP_TRY(layer->begin_file(name, file));
-    if (file.about.st_size == 0) continue;
-    const Descriptor input(::open(file.path.c_str(), O_RDONLY | O_CLOEXEC));
-    if (!input) return cant_read(file.path, errno);
-    for (off_t left = file.about.st_size; left > 0;) {
+    off_t left = file.about.st_size;
+    const Descriptor input(left == 0 ? -1 : ::open(file.path.c_str(), O_RDONLY | O_CLOEXEC));
+    if (left > 0 && !input) return cant_read(file.path, errno);
+    const auto next_piece = [&]() -> Result<std::string> {
+      if (left == 0) return "";
       const auto wanted = static_cast<size_t>(std::min(left, kUploadPieceBytes));
-      SKEP_TRY_ASSIGN(const std::string piece, os::read_up_to(input.get(), wanted, file.path));
+      SKEP_TRY_ASSIGN(std::string piece, os::read_up_to(input.get(), wanted, file.path));
       if (piece.empty()) return fail(ErrorKind::invalid, file.path + " shrank while it was read");
-      version.add(piece);
-      if (layer) SKEP_TRY(layer->write(piece));
       left -= std::ssize(piece);
+      return piece;
+    };
+    SKEP_TRY_ASSIGN(std::string piece, next_piece());
+    // A large file that merely contains a key, such as a database, is no key.
+    const bool is_key = !piece.empty() && compose::is_confidential(name, left == 0 ? piece : "");
+    has_files |= !S_ISDIR(file.about.st_mode) && !compose::is_placeholder(name);
+    if (is_key) SKEP_TRY(add_key(name, file, piece, own_uid, keys));
+    if (is_key) key_names.push_back(name);
+    if (is_key && with_keys == WithKeys::no) continue;
+    if (!is_key)
+      version.add(fmt::format("{} {} ", file.about.st_mode & (S_IFMT | S_IRWXU | S_IRWXO),
+                              file.about.st_size) +
+                  name + '\0' + file.link + '\0');
+    if (layer) SKEP_TRY(layer->begin_file(name, file));
+    while (!piece.empty()) {
+      if (!is_key) version.add(piece);
+      if (layer) SKEP_TRY(layer->write(piece));
+      SKEP_TRY_ASSIGN(piece, next_piece());
     }
   }
-  return version.finish().substr(0, kVersionDigits);
+  if (!keys.empty()) keys.append(1024, '\0');  // a tar's end
+  return FolderContents{version.finish().substr(0, kVersionDigits), std::move(keys),
+                        std::move(key_names), has_files};
 }
 
 }  // namespace
 
-Result<std::string> folder_version(const compose::Upload& upload) {
-  return read_upload(upload, nullptr);
+Result<FolderContents> read_folder(const compose::Upload& upload, uint32_t own_uid) {
+  return read_upload(upload, own_uid, nullptr, WithKeys::no);
 }
 
-Result<FolderArchive> pack_folder(const compose::Upload& upload, uint32_t own_uid) {
+Result<FolderArchive> pack_folder(const compose::Upload& upload, uint32_t own_uid, WithKeys keys) {
   FolderArchive packed;
   SKEP_TRY_ASSIGN(packed.file, unnamed_file());
   LayerWriter layer(own_uid);
   SKEP_TRY(layer.open(packed.file.get()));
-  SKEP_TRY_ASSIGN(packed.version, read_upload(upload, &layer));
+  SKEP_TRY_ASSIGN(const FolderContents contents, read_upload(upload, own_uid, &layer, keys));
+  packed.version = contents.version;
   SKEP_TRY_ASSIGN(packed.diff_id, layer.finish());
   return Result<FolderArchive>(std::move(packed));
 }

@@ -11,19 +11,29 @@
 
 namespace skep::cli {
 
-// A hash of the files' names, permissions and contents, as 24 hex digits. It leaves out what differs
-// between two checkouts: times, owners and the group's permissions. Errors: invalid if a file can't
-// be read; too_large.
-Result<std::string> folder_version(const compose::Upload& upload);
+// What a deploy must know of an upload before it sends any.
+struct FolderContents {
+  // A hash of the files' names, permissions and contents, as 24 hex digits. It leaves out the keys, and
+  // what differs between two checkouts: times, owners and the group's permissions.
+  std::string version;
+  // A plain tar of the files that hold keys or passwords (compose::is_confidential()), for a secret.
+  // It is the same for every checkout, and empty if there are no such files.
+  std::string keys;
+  std::vector<std::string> key_names;  // of the files in `keys`, below the folder
+  bool has_files = false;              // other than folders, and placeholders such as .gitkeep
+};
+// Reads the files. Those of the user `own_uid` become root's, since that number means nothing on a
+// node; others keep their owners. Errors: invalid if a file can't be read; too_large.
+Result<FolderContents> read_folder(const compose::Upload& upload, uint32_t own_uid);
 
 struct FolderArchive {
   Descriptor file;      // temporary
-  std::string version;  // as from folder_version()
+  std::string version;  // as in FolderContents
   std::string diff_id;  // the digest of the uncompressed tar
 };
 
-// Packs the files. Those of the user `own_uid` become root's, since that number means nothing on a
-// node; others keep their owners. Errors: those of folder_version(); internal if the disk is full.
-Result<FolderArchive> pack_folder(const compose::Upload& upload, uint32_t own_uid);
+// Packs the files. Errors: those of read_folder(); internal if the disk is full.
+enum class WithKeys : uint8_t { no, yes };
+Result<FolderArchive> pack_folder(const compose::Upload& upload, uint32_t own_uid, WithKeys keys);
 
 }  // namespace skep::cli

@@ -11,9 +11,11 @@
 #include "cli/stack/folder_archive.hpp"
 #include "cli/stack/image_files.hpp"
 #include "cli/stack/project_files.hpp"
+#include "core/base/base64.hpp"
 #include "core/model/stack.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/mounts.hpp"
+#include "core/rules/project_folders.hpp"
 #include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/json.hpp"
@@ -22,19 +24,57 @@ namespace skep::cli {
 namespace {
 
 constexpr size_t kLayerPieceBytes = 256 << 10;
+// On the secret with an upload's keys: their paths, one in each line, as far as they fit.
+constexpr char kKeyNamesLabel[] = "com.docker.compose.files";
+constexpr size_t kKeyNamesBytesMax = 2048;
 constexpr char kMountsPointer[] = "/TaskTemplate/ContainerSpec/Mounts";
+
+std::string sha256_of(const std::string& text) {
+  Sha256 hash;
+  hash.add(text);
+  return hash.finish();
+}
 
 // The start of the names of a stack's images. A stack's name need not be valid in an image's name.
 std::string folder_image_prefix(const std::string& stack) {
-  Sha256 hash;
-  hash.add(stack);
   std::string word = model::lower_case(stack);
   std::erase_if(word, [](unsigned char c) { return !std::isalnum(c); });
-  return "skep.invalid/" + word + (word.empty() ? "" : "_") + hash.finish().substr(0, 8) + ":";
+  return "skep.invalid/" + word + (word.empty() ? "" : "_") + sha256_of(stack).substr(0, 8) + ":";
 }
 
 std::string files_label_of(const Json& mount) {
   return text_at(mount, std::string("/VolumeOptions/Labels/") + model::kStackFilesLabel);
+}
+
+// The name of the secret with the keys of the upload for `mount`, a mount of `spec`; "" without one.
+std::string keys_secret_of(const Json& spec, const Json& mount) {
+  for (const Json& secret : array_at(spec, "/TaskTemplate/ContainerSpec/Secrets")) {
+    if (text_at(secret, "/File/Name") == model::upload_secret_target(text_at(mount, "/Target")))
+      return text_at(secret, "/SecretName");
+  }
+  return "";
+}
+
+// The files that a mount gets.
+struct MountedFiles {
+  std::string image{};   // empty for a volume that began without files
+  std::string secret{};  // empty if none of them is a key
+};
+
+void give_files(const MountedFiles& files, Json& spec, Json& mount) {
+  Json& labels = mount["VolumeOptions"]["Labels"];
+  labels[model::kStackFilesLabel] = files.image;
+  if (files.image.empty()) {
+    labels.erase(std::string(model::kStackFilesLabel));
+    labels.erase(std::string(model::kStackObservedLabel));
+  }
+  if (files.secret.empty()) return;
+  const Json file = {{"Name", model::upload_secret_target(text_at(mount, "/Target"))},
+                     {"UID", "0"},
+                     {"GID", "0"},
+                     {"Mode", 0400}};
+  spec["TaskTemplate"]["ContainerSpec"]["Secrets"].push_back(
+      {{"SecretName", files.secret}, {"File", file}});
 }
 
 // One folder or file of a project, on its way to the cluster.
@@ -45,10 +85,32 @@ class ProjectFolder {
       : daemon_(daemon), project_(project), upload_(upload) {}
 
   // Reads the files, and finds their volumes. `deployed` has the stack's services. Changes nothing.
-  Status examine(const Json& deployed) {
-    SKEP_TRY_ASSIGN(version_, folder_version(upload_));
-    name_ = folder_image_prefix(project_.name) + version_;
-    return upload_.volume.empty() ? Status() : find_sites(deployed);
+  Status examine(const Json& deployed, Strings& warnings) {
+    if (!upload_.volume.empty()) SKEP_TRY(find_sites(deployed));
+    SKEP_TRY_ASSIGN(const compose::Disk::Entry top, LocalDisk().inspect(project_.folder));
+    own_uid_ = top.uid;
+    const Result<FolderContents> contents = read_folder(upload_, own_uid_);
+    if (contents) contents_ = *contents;
+    name_ = folder_image_prefix(project_.name) + contents_.version;
+    if (!deployed_ || refills) return contents.map([](const auto&) {});
+    const bool differs = !contents || !deployed_->image.starts_with(name_);
+    // Another checkout lacks what git ignores. That is no edit.
+    keeps_deployed_ = (differs && may_have_volume() && ::access(upload_.path.c_str(), F_OK) != 0) ||
+                      (contents && !contents->has_files);
+    if (contents && !keeps_deployed_) {
+      SKEP_TRY_ASSIGN(const std::string missing, missing_key());
+      keeps_keys_ = !missing.empty();
+      if (keeps_keys_)
+        warnings.push_back(missing +
+                           " doesn't exist here, so the deployed keys and .env files of " +
+                           upload_.shown + " stay; to remove it, put an empty file in its place");
+    }
+    if (!differs || keeps_deployed_) return {};
+    const std::string why = why_taken();
+    keeps_deployed_ = !why.empty();
+    if (!keeps_deployed_) return contents.map([](const auto&) {});
+    warnings.push_back(refused_edit_warning(upload_.shown + ": " + why));
+    return {};
   }
 
   // Whether a node has the volume, or may have it. Requires: find_sites() has succeeded.
@@ -60,47 +122,52 @@ class ProjectFolder {
     for (const std::string& node : nodes) {
       const Result<VolumeSite> site = volume_on(daemon_, node, upload_.volume);
       if (!site && site.error().kind != ErrorKind::not_found) all_answered_ = fail(site.error());
-      if (!site || !site->exists() || site->kind == VolumeSite::Kind::spare) continue;
-      sites_.push_back(*site);
-      const Json labels = value_at(parse_json<Json>(site->settings), "/Labels");
-      const bool awaits_files =
-          labels.contains(model::kStackFilesLabel) && !labels.contains(model::kStackFilledLabel);
-      differs_ |= !awaits_files &&
-                  !text_at(labels, std::string("/") + model::kStackFilledLabel).starts_with(name_);
+      if (site && site->exists() && site->kind != VolumeSite::Kind::spare) sites_.push_back(*site);
     }
     if (refills) SKEP_TRY(all_answered_);
     return {};
   }
 
-  // Returns the image for the folder's mounts, and uploads it if need be. It is empty for a volume
-  // that began without files.
-  Result<std::string> provide_image(const FolderOptions& options) {
-    if (!all_answered_)
-      say("WARNING: can't compare " + upload_.shown +
-              " with its volume: " + all_answered_.error().message,
-          stderr);
-    if (differs_ && !refills)
-      say("WARNING: " + upload_.shown + " has changed, but the volume " + upload_.volume +
-              " keeps its old files; copy single files with `docker cp`, or replace all its data "
-              "with --refill " +
-              upload_.shown,
-          stderr);
-    if ((differs_ || !all_answered_) && !refills && deployed_image_) return *deployed_image_;
-    if (Result<std::string> known = stored_image(); !known || *known != name_) return known;
-    say("upload " + upload_.shown + " as a stored image, which isn't encrypted");
-    if (options.dry_run) return name_;
+  // Returns the files for the folder's mounts. Uploads their image if need be, and adds their secret to
+  // the deploy request `body`.
+  Result<MountedFiles> provide(const FolderOptions& options, Json& body) {
+    if (keeps_deployed_) return *deployed_;
+    MountedFiles files{.secret = keeps_keys_ ? deployed_->secret : ""};
+    if (!contents_.keys.empty() && !keeps_keys_) {
+      std::string names;
+      for (const std::string& name : contents_.key_names) {
+        if (names.size() + name.size() < kKeyNamesBytesMax) names += name + "\n";
+      }
+      files.secret = project_.name.substr(0, 40) + "_keys-" +
+                     sha256_of(project_.name + upload_.shown).substr(0, 8);
+      body["Secrets"].push_back({{"Name", files.secret},
+                                 {"Labels", {{kKeyNamesLabel, names}}},
+                                 {"Data", model::to_base64(contents_.keys)}});
+    }
+    SKEP_TRY_ASSIGN(files.image, stored_image());
+    if (files.image != name_) return files;
+    if (!options.quiet) say("upload " + upload_.shown);
+    if (options.dry_run) return files;
     if (const Status pushed = push(); !pushed)
       return fail(pushed.error().within("can't upload " + upload_.shown));
-    if (Result<std::string> known = stored_image(); !known || *known != name_) return known;
+    SKEP_TRY_ASSIGN(files.image, stored_image());
+    if (files.image != name_) return files;
     return fail(ErrorKind::not_found, "the upload of " + upload_.shown + " was removed meanwhile");
   }
 
   // Replaces the data of each volume, while the tasks that mount it are stopped.
   Status refill(const FolderOptions& options) {
     for (const VolumeSite& site : sites_) {
-      say("refill volume " + site.name + " on " + site.hostname);
+      if (!options.quiet) say("refill volume " + site.name + " on " + site.hostname);
       if (options.dry_run) continue;
-      SKEP_TRY_ASSIGN(const int file, rewound_archive());
+      const std::string loss = "This deletes all data in " + upload_.shown + " on " +
+                               site.hostname + ", and no rollback brings it back.";
+      if (is_terminal(STDIN_FILENO) && !confirmed(loss.c_str()))
+        return fail(ErrorKind::cancelled,
+                    upload_.shown + " wasn't refilled, and nothing was deployed");
+      SKEP_TRY_ASSIGN(const FolderArchive archive, packed(WithKeys::yes));
+      const std::string id =
+          model::upload_id(name_, contents_.keys.empty() ? "" : sha256_of(contents_.keys));
       const VolumeLease::Wish wish{.volumes = {site.name},
                                    .node = site.node,
                                    .purpose = "a refill",
@@ -109,7 +176,7 @@ class ProjectFolder {
       SKEP_TRY_ASSIGN(const VolumeLease lease, VolumeLease::take(daemon_, wish));
       SKEP_TRY(lease.wait());
       SKEP_TRY(site.daemon.upload_file(
-          site.path("restore?users=stop&replace=1&filled-from=" + url_escape(name_)), file));
+          site.path("restore?users=stop&replace=1&upload=" + url_escape(id)), archive.file.get()));
       SKEP_TRY(lease.end());
     }
     return {};
@@ -121,23 +188,49 @@ class ProjectFolder {
   // Returns the nodes on which the managers know that tasks have used the volume. Other nodes aren't
   // asked, because a hostile one could get the files by pretending to have the volume.
   Result<std::set<std::string>> find_users(const Json& deployed) {
-    std::set<std::string> nodes;
+    std::set<std::string> nodes, former;
     SKEP_TRY_ASSIGN(const Json records,
                     daemon_.get("/skep/v1/volume-nodes?volume=" + url_escape(upload_.volume)));
     for (const Json& record : records) nodes.insert(text_at(record, "/Node"));
     for (const Json& service : deployed) {
       for (const Json& mount : array_at(value_at(service, "/Spec"), kMountsPointer)) {
         if (text_at(mount, "/Source") != upload_.volume) continue;
-        deployed_image_ = files_label_of(mount);
-        // There is no record for a global service, or for a task that couldn't start.
+        deployed_ = {files_label_of(mount), keys_secret_of(value_at(service, "/Spec"), mount)};
+        // There is no record for a global service, an unwritten folder, or a task that couldn't start.
         SKEP_TRY_ASSIGN(const std::string filter,
                         filters_value({"service=" + text_at(service, "/ID")}));
         SKEP_TRY_ASSIGN(const Json tasks, daemon_.get("/tasks?filters=" + filter));
-        for (const Json& task : tasks) nodes.insert(text_at(task, "/NodeID"));
+        for (const Json& task : tasks)
+          (text_at(task, "/DesiredState") == "shutdown" ? former : nodes)
+              .insert(text_at(task, "/NodeID"));
       }
     }
     nodes.erase("");
-    return nodes;
+    former.erase("");
+    return nodes.empty() ? former : nodes;
+  }
+
+  // A file of the deployed keys that this computer lacks; empty if there is none.
+  Result<std::string> missing_key() const {
+    if (deployed_->secret.empty() || !upload_.subpath.empty()) return "";
+    SKEP_TRY_ASSIGN(const Json secret, daemon_.get("/secrets/" + url_escape(deployed_->secret)));
+    for (const std::string& name :
+         model::split(text_at(secret, std::string("/Spec/Labels/") + kKeyNamesLabel), '\n')) {
+      if (!name.empty() && ::access((upload_.path + "/" + name).c_str(), F_OK) != 0)
+        return upload_.shown + model::clean_path("/" + name);
+    }
+    return "";
+  }
+
+  // Why the files have become the program's on all nodes that have the volume. Empty if one of those
+  // would take an edit, or doesn't answer: it then decides when it gets the task.
+  std::string why_taken() const {
+    std::string why;
+    for (const VolumeSite& site : sites_) {
+      why = text_at(site.daemon.get(site.path("folder")).value_or(Json()), "/TakenBecause");
+      if (why.empty()) break;
+    }
+    return why;
   }
 
   // The image's name, followed by its digest if a manager has it.
@@ -151,61 +244,46 @@ class ProjectFolder {
     return name_;
   }
 
-  // Packs the files at the first call. Returns the archive's descriptor, positioned at its start.
-  Result<int> rewound_archive() {
-    if (!archive_.file) {
-      SKEP_TRY_ASSIGN(const compose::Disk::Entry top, LocalDisk().inspect(project_.folder));
-      SKEP_TRY_ASSIGN(archive_, pack_folder(upload_, top.uid));
-    }
-    if (archive_.version != version_)
+  // Packs the files. The archive's descriptor is positioned at its start.
+  Result<FolderArchive> packed(WithKeys keys) const {
+    SKEP_TRY_ASSIGN(FolderArchive archive, pack_folder(upload_, own_uid_, keys));
+    if (archive.version != contents_.version)
       return fail(ErrorKind::busy,
                   upload_.shown + " is changing; stop the program that writes there");
-    if (::lseek(archive_.file.get(), 0, SEEK_SET) != 0) return fail_errno("can't read an archive");
-    return archive_.file.get();
+    if (::lseek(archive.file.get(), 0, SEEK_SET) != 0) return fail_errno("can't read an archive");
+    return Result<FolderArchive>(std::move(archive));
   }
 
   Status push() {
-    SKEP_TRY_ASSIGN(const int file, rewound_archive());
-    const auto next = [file] {
+    SKEP_TRY_ASSIGN(const FolderArchive archive, packed(WithKeys::no));
+    const auto next = [file = archive.file.get()] {
       return or_error(ErrorKind::internal, os::read_up_to(file, kLayerPieceBytes, "an archive"));
     };
     ImageFiles blobs;
     SKEP_TRY_ASSIGN(const std::string layer, blobs.add_blob(next));
     Json config = Json::parse(R"({"os": "linux", "config": {}, "rootfs": {"type": "layers"}})");
-    config["rootfs"]["diff_ids"].push_back(archive_.diff_id);
+    config["rootfs"]["diff_ids"].push_back(archive.diff_id);
     std::vector<PlatformImage> platforms;
     for (const char* architecture : {"amd64", "arm64"}) {  // all that skep runs on
       config["architecture"] = architecture;
       SKEP_TRY_ASSIGN(const std::string digest, blobs.add_document(config));
       SKEP_TRY_ASSIGN(platforms.emplace_back(), blobs.add_image(digest, {layer}));
     }
-    return blobs.push(daemon_, name_, platforms);
+    SKEP_TRY(blobs.push(daemon_, name_, platforms));
+    return {};
   }
 
   const Daemon& daemon_;
   const compose::Project& project_;
   const compose::Upload& upload_;
-  std::string version_, name_;  // of the files here, and of their image
-  FolderArchive archive_;
-  std::optional<std::string> deployed_image_;  // absent if no service mounts the volume yet
-  std::vector<VolumeSite> sites_;              // where the volume exists
-  Status all_answered_;                        // the error of a node that may have it too
-  bool differs_ = false;                       // one of sites_ was filled with other files
+  uint32_t own_uid_ = 0;
+  FolderContents contents_;
+  std::string name_;                      // of their image
+  std::optional<MountedFiles> deployed_;  // absent if no service mounts the volume yet
+  bool keeps_deployed_ = false, keeps_keys_ = false;
+  std::vector<VolumeSite> sites_;  // where the volume exists
+  Status all_answered_;            // the error of a node that may have it too
 };
-
-// Replaces each path in the mounts' labels with its image.
-void name_folder_images(const std::map<std::string, std::string>& images, Json& services) {
-  for (Json& spec : services) {
-    if (array_at(spec, kMountsPointer).empty()) continue;
-    for (Json& mount : spec[Json::json_pointer(kMountsPointer)]) {
-      const auto image = images.find(files_label_of(mount));
-      if (image == images.end()) continue;
-      Json& labels = mount["VolumeOptions"]["Labels"];
-      labels[model::kStackFilesLabel] = image->second;
-      if (image->second.empty()) labels.erase(std::string(model::kStackFilesLabel));
-    }
-  }
-}
 
 // Whether the deployed `spec` has a read-only copy of a project's files at `target`.
 Result<bool> has_copy_at(const Daemon& daemon, const Json& spec, const std::string& target) {
@@ -239,9 +317,11 @@ Status check_missing_files(const Daemon& daemon, const compose::Node& service, c
 }
 
 // Leaves the mounts of filled volumes as they are in `before`, if their files aren't on this
-// computer. Otherwise the tasks would restart, and a file might turn into a folder.
+// computer. Otherwise the tasks would restart, and a file might turn into a folder. Adds their
+// files to `kept`, under the value of the mount's label.
 Status keep_filled_mounts(const Daemon& daemon, const compose::Project& project,
-                          const Json& deployed, const Json& before, Json& spec) {
+                          const Json& deployed, const Json& before, Json& spec,
+                          std::map<std::string, MountedFiles>& kept) {
   for (const Json& old : array_at(before, kMountsPointer)) {
     const compose::Upload absent{"", "", text_at(old, "/Source"), ""};
     if (absent.volume.empty() || files_label_of(old).empty() ||
@@ -255,8 +335,12 @@ Status keep_filled_mounts(const Daemon& daemon, const compose::Project& project,
         continue;
       ProjectFolder folder(daemon, project, absent);
       SKEP_TRY(folder.find_sites(deployed));
-      // A user who has removed the volume too wants to start empty.
-      if (folder.may_have_volume()) mount["VolumeOptions"] = value_at(old, "/VolumeOptions");
+      // A user who has removed the data too wants to start empty. An unwritten folder needs no volume.
+      if (!folder.may_have_volume() &&
+          !value_at(old, "/VolumeOptions/Labels").contains(model::kStackObservedLabel))
+        continue;
+      mount["VolumeOptions"] = value_at(old, "/VolumeOptions");
+      kept[files_label_of(old)] = {files_label_of(old), keys_secret_of(before, old)};
     }
   }
   return {};
@@ -264,9 +348,17 @@ Status keep_filled_mounts(const Daemon& daemon, const compose::Project& project,
 
 }  // namespace
 
-Status send_folders(const Daemon& daemon, const compose::Project& project,
-                    const std::vector<compose::Upload>& uploads, const FolderOptions& options,
-                    Json& services) {
+std::string refused_edit_warning(const std::string& what) {
+  const std::string path = what.substr(0, what.find(": "));
+  return "the edit hasn't arrived in " + what +
+         ". If the data there matters, copy single files with `skep cp`, or empty your own folder. "
+         "If not, `--refill " +
+         path + "` deletes it all for good, and puts your files in its place";
+}
+
+Result<Strings> send_folders(const Daemon& daemon, const compose::Project& project,
+                             const std::vector<compose::Upload>& uploads,
+                             const FolderOptions& options, const Json& deployed, Json& body) {
   std::map<std::string, ProjectFolder> folders;  // by Upload::shown
   for (const compose::Upload& upload : uploads)
     folders.try_emplace(upload.shown, daemon, project, upload);
@@ -286,29 +378,34 @@ Status send_folders(const Daemon& daemon, const compose::Project& project,
                                           "put the file there, or an empty one to start afresh");
     folders.at(upload->shown).refills = true;
   }
-  SKEP_TRY_ASSIGN(const std::string filter,
-                  filters_value({std::string("label=") + model::kStackLabel + "=" + project.name}));
-  SKEP_TRY_ASSIGN(const Json deployed, daemon.get("/services?filters=" + filter));
+  std::map<std::string, MountedFiles> files;  // by the value that the mounts' label has so far
   auto written = project.tree["services"].begin();  // in the same order as the specs
-  for (Json& spec : services) {
+  for (Json& spec : body["Services"]) {
     for (const Json& service : deployed) {
       const Json& before = value_at(service, "/Spec");
       if (text_at(before, "/Name") != text_at(spec, "/Name")) continue;
       SKEP_TRY(check_missing_files(daemon, *written, before));
-      SKEP_TRY(keep_filled_mounts(daemon, project, deployed, before, spec));
+      SKEP_TRY(keep_filled_mounts(daemon, project, deployed, before, spec, files));
     }
     ++written;
   }
-  for (auto& [shown, folder] : folders) SKEP_TRY(folder.examine(deployed));
-  std::map<std::string, std::string> images;
+  Strings warnings;
+  for (auto& [shown, folder] : folders) SKEP_TRY(folder.examine(deployed, warnings));
   for (auto& [shown, folder] : folders) {
-    SKEP_TRY_ASSIGN(images[shown], folder.provide_image(options));
+    SKEP_TRY_ASSIGN(files[shown], folder.provide(options, body));
   }
-  name_folder_images(images, services);
+  for (Json& spec : body["Services"]) {
+    // By index, because a new key in the spec moves its other values.
+    for (size_t i = 0; i < array_at(spec, kMountsPointer).size(); ++i) {
+      Json& mount = spec[Json::json_pointer(kMountsPointer)][i];
+      if (const auto own = files.find(files_label_of(mount)); own != files.end())
+        give_files(own->second, spec, mount);
+    }
+  }
   for (auto& [shown, folder] : folders) {  // last, because it can't be undone
     if (folder.refills) SKEP_TRY(folder.refill(options));
   }
-  return {};
+  return warnings;
 }
 
 void remove_unused_folders(const Daemon& daemon, const std::string& stack) {

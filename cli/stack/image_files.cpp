@@ -33,15 +33,6 @@ std::string compression_suffix(std::string_view magic) {
 
 }  // namespace
 
-Result<Descriptor> unnamed_file() {
-  std::string folder = environment_value("TMPDIR");
-  if (folder.empty()) folder = "/var/tmp";
-  std::string path = folder + "/skep-XXXXXX";
-  Descriptor file(::mkostemp(path.data(), O_CLOEXEC));
-  if (!file || ::unlink(path.c_str()) != 0) return fail_errno("can't create a file in " + folder);
-  return Result<Descriptor>(std::move(file));
-}
-
 Sha256::Sha256() : context_(EVP_MD_CTX_new(), &EVP_MD_CTX_free) {
   EVP_DigestInit(context_.get(), EVP_sha256());
 }
@@ -154,8 +145,8 @@ Result<PlatformImage> ImageFiles::add_image(const std::string& config,
   return image;
 }
 
-Status ImageFiles::push(const Daemon& daemon, const std::string& name,
-                        const std::vector<PlatformImage>& platforms) const {
+Result<std::string> ImageFiles::push(const Daemon& daemon, const std::string& name,
+                                     const std::vector<PlatformImage>& platforms) const {
   std::set<std::string> all;
   std::string query;
   for (const PlatformImage& image : platforms) {
@@ -182,9 +173,8 @@ Status ImageFiles::push(const Daemon& daemon, const std::string& name,
   if (!pushed && pushed.error().kind == ErrorKind::not_found) pushed = send(all);
   if (!pushed) return fail(pushed.error().within("can't store the image " + name));
   for (const std::string& digest : all) total_bytes += blobs_.at(digest).bytes;
-  say("store image " + name + ": sent " + format_decimal_bytes(sent_bytes) + " of " +
-      format_decimal_bytes(total_bytes));
-  return {};
+  return "store image " + name + ": sent " + format_decimal_bytes(sent_bytes) + " of " +
+         format_decimal_bytes(total_bytes);
 }
 
 }  // namespace skep::cli

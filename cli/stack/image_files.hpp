@@ -11,14 +11,12 @@
 #include <map>
 
 #include "cli/client/daemon.hpp"
+#include "cli/output/new_file.hpp"
 #include "sdk/os/descriptor.hpp"
 
 struct evp_md_ctx_st;
 
 namespace skep::cli {
-
-// Creates a file without a name, in TMPDIR or else /var/tmp: /tmp is often in memory.
-Result<Descriptor> unnamed_file();
 
 // Computes the SHA-256 of bytes that come in pieces.
 class Sha256 {
@@ -55,10 +53,10 @@ class ImageFiles {
   Result<PlatformImage> add_image(const std::string& config,
                                   const std::vector<std::string>& layers);
 
-  // Stores `platforms` on the managers as the image `name`, and prints how many bytes that took.
+  // Stores `platforms` on the managers as the image `name`, and returns a line that says how many bytes that took.
   // Errors: those of the daemon.
-  Status push(const Daemon& daemon, const std::string& name,
-              const std::vector<PlatformImage>& platforms) const;
+  Result<std::string> push(const Daemon& daemon, const std::string& name,
+                           const std::vector<PlatformImage>& platforms) const;
 
  private:
   struct Blob {

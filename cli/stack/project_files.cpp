@@ -37,13 +37,16 @@ Result<compose::Disk::Entry> LocalDisk::inspect(const std::string& path) const {
     return errno == ENOENT ? Result<Entry>() : unreadable(path, errno);
   Entry entry{S_ISREG(facts.st_mode) ? Entry::Kind::file : Entry::Kind::special, facts.st_mode,
               facts.st_uid, facts.st_gid};
+  std::error_code error;
+  entry.is_link = std::filesystem::is_symlink(path, error);
+  entry.real_path = std::filesystem::canonical(path, error);  // empty for a broken link
   if (!S_ISDIR(facts.st_mode)) return entry;
   entry.kind = Entry::Kind::folder;
-  std::error_code error;
   for (std::filesystem::directory_iterator next(path, error), end;
        next != end && entry.names.size() < compose::kChildrenMax; next.increment(error))
     entry.names.push_back(next->path().filename());
-  if (error) return unreadable(path, error.value());
+  entry.is_unreadable = error.value() == EACCES;
+  if (error && !entry.is_unreadable) return unreadable(path, error.value());
   std::ranges::sort(entry.names);
   return entry;
 }

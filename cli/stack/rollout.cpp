@@ -13,6 +13,7 @@
 #include "core/base/printable.hpp"
 #include "core/base/text.hpp"
 #include "core/model/rollout.hpp"
+#include "core/model/stack.hpp"
 
 namespace skep::cli {
 namespace {
@@ -54,6 +55,9 @@ std::map<std::string, SlotSummary> slots_in(const Json& service, const Json& tas
                                             const std::set<std::string>& old_failures,
                                             int64_t old_version, bool checks_ports) {
   const bool is_job = service.contains("JobStatus");
+  const Json& labels = value_at(service, "/Spec/Labels");
+  const bool hides_name =
+      labels.is_object() && !model::starts_as_in_compose(labels.get<model::Labels>());
   std::map<std::string, SlotSummary> slots;
   for (const Json& task : tasks) {
     if (task["ServiceID"] != service["ID"] || text_at(task, "/DesiredState") == "remove") continue;
@@ -73,6 +77,10 @@ std::map<std::string, SlotSummary> slots_in(const Json& service, const Json& tas
     if (has_failed(task)) slot.error = error;
     if (wanted && (is_job || state != "running")) {
       slot.doing = error.empty() ? state : error;
+      if (hides_name && condition_text(task, model::ConditionKind::probe_failed))
+        slot.doing +=
+            " (its name leads nowhere until it is healthy, unless it has the label "
+            "skep.startup=compose)";
       slot.fits_no_node = condition_text(task, model::ConditionKind::fits_no_node).has_value();
     }
     if (is_closed) {

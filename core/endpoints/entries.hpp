@@ -69,8 +69,9 @@ struct TaskEntry {
   NodeEntry node;
   model::Ipv4 address;  // on this network; in `ingress`, on its node's bridge
   bool serves = false;  // it takes new connections
-  // The task has started and has no health check, and it isn't yet known to be listening for
-  // connections. It gets connections only while no task of its service has `serves` set.
+  // The task has started, but isn't yet known to be listening or healthy. With a health check, that
+  // is set only for a service that starts as in Compose (model::kStartupLabel), and never in
+  // `ingress`. It gets connections only while no task of its service has `serves` set.
   bool starting = false;
   std::string hostname = {};  // from its spec, expanded; not in `ingress`
   // For a task that predates a service update: the service's DNS names on this network that are in

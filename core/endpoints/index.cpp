@@ -430,7 +430,9 @@ Index::Entries Index::entries_of(const model::Task& task) const {
     TaskEntry entry{task.id, task.service, task_name(task), node, address};
     entry.serves = reachable && is_backend(task);
     entry.starting = reachable && task.status.state == model::TaskState::starting &&
-                     task.wanted() && !task.status.health_checked;
+                     task.wanted() &&
+                     (!task.status.health_checked ||
+                      (topic != ingress_ && model::starts_as_in_compose(own->labels)));
     return std::get<TaskEntry>(entries[topic] = std::move(entry));
   };
   const std::string hostname = task.addresses.empty() ? "" : hostname_of(task, *own, *host);

@@ -63,6 +63,19 @@ inline constexpr std::string_view kOnDrainLabel = "skep.on-drain";
 // cron's five fields or a word such as `@daily`, and then a time zone, by default UTC.
 // Example: skep.schedule="30 3 * * mon-fri Europe/Berlin"
 inline constexpr std::string_view kScheduleLabel = "skep.schedule";
+// Set by skep: Marks a service that `skep stack stop` has stopped. The value is the number of
+// replicas that `skep stack start` restores. A global service with this label has no tasks, and a
+// scheduled job begins no runs.
+inline constexpr std::string_view kStoppedLabel = "skep.stopped";
+// Set by skep: Marks a service whose task is *attended*: it starts once a client waits for the exit
+// of its container, and is stopped when that client leaves. `skep stack run` makes such services. The value
+// names the service that it is a copy of.
+inline constexpr std::string_view kAttendedLabel = "skep.attended";
+
+// A task that fails this soon after its predecessor did is taken to repeat that failure.
+inline constexpr Nanoseconds kRepeatedFailureWithin = std::chrono::minutes(5);
+// How long a node keeps the log of a task that has left its service's history.
+inline constexpr Nanoseconds kFormerLogsKept = std::chrono::hours(7 * 24);
 
 enum class VolumePolicy : uint8_t {
   pin,   // the slot waits for that node
@@ -83,6 +96,7 @@ struct LabelSettings {
   std::optional<VolumePolicy> volume_policy;   // absent: the default depends on the mode
   std::vector<Dependency> dependencies;        // in the label's order
   bool stays_on_drain = false;
+  bool is_stopped = false;
   std::string schedule{};  // valid for parse_schedule(); empty: none
   bool operator==(const LabelSettings&) const = default;
 };

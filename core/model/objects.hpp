@@ -459,6 +459,13 @@ struct JobStatus {
   bool operator==(const JobStatus&) const = default;
 };
 
+// A node that keeps the logs of tasks that have left a service's history.
+struct LogNode {
+  NodeId node;
+  WallTime until;  // by then, the node has deleted them
+  bool operator==(const LogNode&) const = default;
+};
+
 struct Service {
   ServiceId id;
   Meta meta;
@@ -474,6 +481,7 @@ struct Service {
   std::vector<NetworkAddress> virtual_ips;
   std::optional<JobStatus> job;          // present if and only if the mode is one of the two jobs
   std::optional<DependencyWait> wait{};  // blocks the tasks of the current spec
+  std::vector<LogNode> log_nodes{};      // see core/planner/log_nodes.cpp
   bool operator==(const Service&) const = default;
 
   bool is_scheduled() const { return job && job->schedule; }
@@ -544,6 +552,9 @@ struct TaskStatus {
   std::vector<std::string> nonlocal_volumes = {};
   // The names of the task's local anonymous volumes, if its service keeps them (local_volumes.hpp).
   std::vector<std::string> anonymous_volumes = {};
+  // The task's observed folders (project_folders.hpp) that held only uploaded files when its node
+  // last looked. The node looks only while the task is running, and once more after its end.
+  std::vector<std::string> unwritten_folders = {};
   // The leader or the task's own node told the task to stop, because that node is shutting down,
   // or because the task whose network it shares (TaskSpec::network_of) is ending.
   // The task gets no new connections, and its end counts neither as a failure nor as a restart
@@ -635,6 +646,9 @@ struct Task {
   // Set if the slot's previous task was interrupted by its node's shutdown and kept data on that
   // node. This task then waits for that node to boot again.
   NodeId returns_to{};
+  // The task has failed, and didn't just repeat the failure of its predecessor. Its log is the one
+  // most likely to have the cause, so the history keeps it while the failures go on.
+  bool is_first_failure = false;
   bool operator==(const Task&) const = default;
 
   // Whether the managers want the task to run, now or later. A wanted task may already have ended.

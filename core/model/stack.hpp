@@ -20,10 +20,27 @@ inline constexpr const char* kStackLabel = "com.docker.stack.namespace";
 inline constexpr const char* kOriginalNameLabel = "skep.stack.original-name";
 // Service label: Whether the service's Compose file was written for one `machine` or for a `swarm`.
 // On one machine, all tasks that mount a volume see the same data, so skep keeps them on one node.
-// A task is also not stopped for failed health checks until one has passed.
-// Without the label, `skep stack deploy` decides by the keys that the service uses.
+// It is also the default of `skep.startup`. Without the label, `skep stack deploy` decides by the
+// keys that the file uses.
 // Example: skep.written-for=swarm
 inline constexpr const char* kWrittenForLabel = "skep.written-for";
+// Service label: How a task with a health check starts. With `compose`, failed checks don't count
+// until one has passed, and the service's name leads to starting tasks while none is healthy, as
+// the members of a clustered program need. With `swarm`, a task gets no connections until it is
+// healthy, and is replaced after `start_period` and `retries`. The default is `swarm`, unless the
+// service was written for one machine.
+// Example: skep.startup=compose
+inline constexpr const char* kStartupLabel = "skep.startup";
+
+// Whether a service with these labels starts as under Docker Compose (kStartupLabel).
+inline bool starts_as_in_compose(const Labels& labels) {
+  const std::string given = label_value(labels, kStartupLabel);
+  return given.empty() ? label_value(labels, kWrittenForLabel) == "machine" : given == "compose";
+}
+
+// The container label with the `container_name` of a Compose service. While the service has one
+// task, the API takes that name for the task's container.
+inline constexpr const char* kContainerNameLabel = "com.docker.compose.container-name";
 
 // The label of a service that `skep import` has created and is still migrating from Docker Swarm.
 //
@@ -39,7 +56,7 @@ inline std::string stack_name(const Labels& labels) {
 
 using StackRevisionId = Id<struct StackRevisionTag>;
 
-// The specs of a stack's services at one time. Immutable.
+// The specs of a stack's services at one time. Only `notes` ever changes.
 struct StackRevision {
   StackRevisionId id;
   Meta meta;
@@ -50,6 +67,7 @@ struct StackRevision {
   std::vector<ServiceSpec> services;  // as stored, in order of name
   std::vector<std::string> changed;   // the services that differ from the revision before
   uint64_t rollback_to = 0;           // the revision that it restored; 0: it is no rollback
+  std::vector<std::string> notes{};   // as in the StackChange of the last deploy
   bool operator==(const StackRevision&) const = default;
 };
 
@@ -66,6 +84,9 @@ struct StackChange {
   std::vector<FileSpec> secrets{};
   std::vector<ServiceSpec> services{};  // created or updated; files are found by name
   std::vector<std::string> removed{};   // names of services
+  // A short hash of each note that the client has for its user. A later deploy doesn't repeat these.
+  std::vector<std::string> notes{};
+  std::string reason{};  // for the history, if it is neither a deploy nor a rollback: "stop"
   bool operator==(const StackChange&) const = default;
 };
 

@@ -38,9 +38,9 @@ constexpr KindRow kConditionKinds[] = {
     {"degraded", Writer::node, 8},
     {"not_listening", Writer::node, 9},
     {"awaits_listener", Writer::node, kNoError},
+    {"edit_refused", Writer::node, kNoError},
 };
-static_assert(std::size(kConditionKinds) ==
-              static_cast<size_t>(ConditionKind::awaits_listener) + 1);
+static_assert(std::size(kConditionKinds) == static_cast<size_t>(ConditionKind::edit_refused) + 1);
 
 KindRow row_of(ConditionKind kind) {
   const auto index = static_cast<size_t>(kind);

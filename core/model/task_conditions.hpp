@@ -38,6 +38,7 @@ enum class ConditionKind : uint32_t {
   degraded,               // its container differs from what the spec asks for
   not_listening,          // it listens on none of its published ports
   awaits_listener,        // it is starting, and its node has waited a while for it to listen
+  edit_refused,  // a project's folder keeps its files, because they have become the program's
 };
 
 // The kind's name in skep's API, such as "fits_no_node". Empty for a kind of a later version.

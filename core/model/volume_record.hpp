@@ -48,6 +48,8 @@ struct VolumeRecord {
   bool shared = false;  // other nodes reach the same data under this name and driver
   // Its node says that it is shared. That frees the slots that ran there, and nothing else.
   bool reported_shared = false;
+  // It is a project's folder that holds only uploaded files, which any node can get again.
+  bool unwritten = false;
   bool filled = false;                         // an administrator has put files into it
   std::optional<VolumeDriverConfig> driver{};  // absent: whatever the node has, or else `local`
   Labels labels{};                             // about data, as an administrator has given them

@@ -8,6 +8,7 @@
 #include "core/orchestrator/versions.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/modes.hpp"
+#include "core/rules/project_folders.hpp"
 #include "core/store/volume_records.hpp"
 #include "core/store/volumes.hpp"
 
@@ -48,7 +49,9 @@ bool has_local_data(const store::View& view, const Task& task) {
   const model::TaskStatus& status = task.status;
   if (status.state < TaskState::starting) return task.returns_to == task.node;
   const auto is_local = [&](const model::Mount& mount) {
-    if (std::ranges::count(status.nonlocal_volumes, mount.source) > 0) return false;
+    if (std::ranges::count(status.nonlocal_volumes, mount.source) > 0 ||
+        model::is_unwritten(status, mount.source))
+      return false;
     if (mount.type == model::MountType::bind) return !mount.read_only && !status.binds_files_only;
     return store::may_be_local(view, mount) && !store::volume_named(view, mount.source);
   };
@@ -92,6 +95,20 @@ bool needs_successor(const store::View& view, const model::Service& service, con
     return false;
   }
   return !has_successor(view, task);
+}
+
+// Whether the failure of `task` only repeats that of its predecessor: both have the same spec, and
+// `task` has failed soon after it was created.
+bool repeats_failure(const store::View& view, const Task& task) {
+  if (task.status.applied_at - task.meta.created_at > model::kRepeatedFailureWithin) return false;
+  store::Row<Task> before;
+  view.each_task_of_slot(task.service, task.slot, [&](const store::Row<Task>& other) {
+    if (other->id != task.id && other->ended() &&
+        (!before || before->status.applied_at < other->status.applied_at))
+      before = other;
+  });
+  return before && before->status.state == TaskState::failed &&
+         view.spec_of(*before)->task == view.spec_of(task)->task;
 }
 
 // How long the node may take to stop the task and report it.
@@ -239,7 +256,10 @@ void stop_for_successor(store::Draft& draft, Task task, model::WallTime now) {
 
 void restart(store::Draft& draft, const Task& task, RestartCause cause, model::WallTime now,
              model::IdSource& ids) {
-  stop(draft, task, now);
+  Task stopping = task;
+  stopping.is_first_failure =
+      task.status.state == TaskState::failed && !repeats_failure(draft, task);
+  stop(draft, stopping, now);
   const store::Row<Task> old = draft.task(task.id);
   const store::Row<model::Service> service = draft.service(task.service);
   if (!service || !needs_successor(draft, *service, *old)) return;
@@ -335,6 +355,12 @@ void trim_history(store::Draft& draft, model::ServiceId service, model::Slot slo
   std::ranges::sort(over, {}, [](const store::Row<Task>& task) {
     return std::tuple(task->gave_up, task->status.applied_at, task->id);
   });
+  // While failures go on, the first of them is the last but one to leave the history.
+  const auto first = std::find_if(over.rbegin(), over.rend(), [](const store::Row<Task>& task) {
+    return task->is_first_failure || task->status.state != TaskState::failed;
+  });
+  if (first != over.rend() && first != over.rbegin() && (*first)->is_first_failure)
+    std::rotate(first.base() - 1, first.base(), over.end() - 1);
   for (size_t i = 0; i + static_cast<size_t>(keep) < over.size(); ++i) {
     if (may_erase(draft, *over[i]) && !completes_slot(draft, *over[i])) draft.erase(over[i]->id);
   }

@@ -29,6 +29,7 @@
 #include "core/planner/module.hpp"
 #include "core/rules/constraint.hpp"
 #include "core/rules/modes.hpp"
+#include "core/rules/project_folders.hpp"
 #include "core/scheduler/scheduler.hpp"
 #include "core/scheduler/volume_nodes.hpp"
 #include "core/store/files.hpp"
@@ -46,7 +47,8 @@ using orchestrator::RestartCause;
 bool keeps_data(const Task& task, const model::ServiceSpec& spec) {
   if (!task.status.anonymous_volumes.empty()) return true;
   return std::ranges::any_of(spec.task.container.mounts, [&](const model::Mount& mount) {
-    if (mount.is_volume()) return !mount.source.empty();
+    if (mount.is_volume())
+      return !mount.source.empty() && !model::is_unwritten(task.status, mount.source);
     return mount.type == model::MountType::bind && !mount.read_only &&
            !task.status.binds_files_only;
   });
@@ -203,8 +205,14 @@ class Evictions final : public Module {
   void on_claim(const store::View& view, const Change<model::VolumeClaim>& change) override {
     if (!change.after) return;
     const model::VolumeClaim& claim = *change.after;
-    if (const auto user = view.service_by_name(claim.service))
-      due_.merge(wake(user->id, claim.slot));
+    const store::Row<model::Service> user = view.service_by_name(claim.service);
+    if (user) due_.merge(wake(user->id, claim.slot));
+    // A folder may turn out to be data as its task stops, when the next one has another node already.
+    if (user && !change.before) {
+      view.each_task_of_slot(user->id, claim.slot, [&](const store::Row<Task>& task) {
+        if (task->node != claim.node && policy_of_pending_move(view, *task)) due_.insert(task->id);
+      });
+    }
     // `claim` records which node has a local volume. If that node leaves and a new machine joins
     // under its host name, node_of() returns the new machine, and tasks there may wait for the
     // volume's data. If `claim` now names yet another node, recheck all those waiting tasks.

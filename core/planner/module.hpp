@@ -72,6 +72,7 @@ std::unique_ptr<Module> make_data_paths();
 std::unique_ptr<Module> make_dependencies();
 std::unique_ptr<Module> make_evictions(model::IdSource& ids);
 std::unique_ptr<Module> make_feature_level();
+std::unique_ptr<Module> make_log_nodes();
 std::unique_ptr<Module> make_node_keys();
 std::unique_ptr<Module> make_placement();
 std::unique_ptr<Module> make_placement_groups(model::IdSource& ids);

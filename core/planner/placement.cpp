@@ -102,7 +102,8 @@ class Placement final : public Module {
     const auto& [before, after] = change;
     if (!retry_all_ && before && after &&
         (before->spec_version != after->spec_version ||
-         before->status.nonlocal_volumes != after->status.nonlocal_volumes))
+         before->status.nonlocal_volumes != after->status.nonlocal_volumes ||
+         before->status.unwritten_folders != after->status.unwritten_folders))
       retry_all_ = may_be_grouped(view, view.service(after->service));
     follow_task(view, change);
   }

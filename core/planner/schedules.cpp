@@ -52,7 +52,8 @@ class Schedules final : public Module {
     // The manager that accepted the spec knew its time zone, but this one may not.
     job.schedule_error = starts ? "" : starts.error().message;
     if (starts) by_time_.emplace(job.schedule->next, service.id);
-    if (starts && *starts) return requests::start_run(draft, std::move(service));
+    if (starts && *starts && !draft.spec_of(service)->settings.is_stopped)
+      return requests::start_run(draft, std::move(service));
     draft.put(std::move(service));
   }
 

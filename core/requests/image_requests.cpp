@@ -12,6 +12,7 @@
 #include "core/rules/image_reference.hpp"
 #include "core/rules/mounts.hpp"
 #include "core/rules/platforms.hpp"
+#include "core/rules/project_folders.hpp"
 
 namespace skep::requests {
 

@@ -27,6 +27,7 @@
 #include "core/rules/modes.hpp"
 #include "core/rules/mounts.hpp"
 #include "core/rules/networks.hpp"
+#include "core/rules/project_folders.hpp"
 #include "core/rules/system_objects.hpp"
 #include "core/rules/validate.hpp"
 #include "core/scheduler/groups.hpp"
@@ -168,6 +169,18 @@ std::vector<std::string> anonymous_volumes_of(const store::View& view, const mod
   return model::anonymous_volumes_among(task, *view.spec_of(task), std::move(reported));
 }
 
+// Those of the `reported` names that `spec` mounts as observed folders. A node's word can free a
+// replica only from such a volume.
+std::vector<std::string> observed_among(const model::ServiceSpec& spec,
+                                        const std::vector<std::string>& reported) {
+  std::vector<std::string> names;
+  for (const model::Mount& mount : spec.task.container.mounts) {
+    if (model::is_observed(mount) && std::ranges::count(reported, mount.source) > 0)
+      names.push_back(mount.source);
+  }
+  return names;
+}
+
 // The conditions to store: those of `reported` that a node may write, and the leader's own from
 // `stored`. The reported ones keep at most `text_bytes` of text together, and `ports_max` ports.
 model::Conditions accepted_conditions(const model::Conditions& reported,
@@ -215,6 +228,7 @@ class ReportAllowance {
     status.host_ports = before.host_ports;
     status.nonlocal_volumes = before.nonlocal_volumes;
     status.anonymous_volumes = before.anonymous_volumes;
+    status.unwritten_folders.clear();
   }
 
  private:
@@ -228,7 +242,8 @@ class ReportAllowance {
     size_t bytes = status.message.size() + kPortBytes * status.host_ports.size();
     for (const model::TaskCondition& one : status.conditions.all)
       bytes += one.text.size() + kNumberBytes * one.ports.size();
-    for (const auto* names : {&status.nonlocal_volumes, &status.anonymous_volumes}) {
+    for (const auto* names :
+         {&status.nonlocal_volumes, &status.anonymous_volumes, &status.unwritten_folders}) {
       for (const std::string& name : *names) bytes += name.size();
     }
     return bytes;
@@ -688,6 +703,7 @@ void report_status(store::Draft& draft, model::NodeId node,
     volumes.resize(std::min(volumes.size(), draft.spec_of(*task)->task.container.mounts.size()));
     for (std::string& name : volumes)
       name.resize(std::min(name.size(), model::kVolumeNameLengthMax));
+    status.unwritten_folders = observed_among(*draft.spec_of(*task), status.unwritten_folders);
     status.anonymous_volumes =
         anonymous_volumes_of(draft, *task, std::move(status.anonymous_volumes));
     allowance.fit(status, task->status);

@@ -12,6 +12,7 @@
 #include "core/rules/files.hpp"
 #include "core/rules/network_attachments.hpp"
 #include "core/rules/networks.hpp"
+#include "core/rules/project_folders.hpp"
 #include "core/store/transaction_codec.hpp"
 
 namespace skep::requests {
@@ -159,6 +160,26 @@ uint64_t revision_before(const Stack& stack) {
   return number - 1;
 }
 
+// Whether another service of the stack has a different upload in one of the folders of `spec`. That
+// service may have edited the folder under tasks that are still those of `spec`, as a migration does
+// that they were waiting for. Only a new task brings its own files back.
+bool undoes_shared_edit(const store::View& view, const Stack& stack,
+                        const model::ServiceSpec& spec) {
+  for (const model::Mount& own : spec.task.container.mounts) {
+    if (own.source.empty() || model::files_image_of(own).empty()) continue;
+    const auto differs = [&](const model::Mount& other) {
+      return other.source == own.source &&
+             model::files_image_of(other) != model::files_image_of(own);
+    };
+    for (const auto& [name, service] : stack.services) {
+      if (name != spec.name &&
+          std::ranges::any_of(view.spec_of(*service)->task.container.mounts, differs))
+        return true;
+    }
+  }
+  return false;
+}
+
 }  // namespace
 
 Stack read_stack(const store::View& view, const std::string& name) {
@@ -183,6 +204,9 @@ Status check_stack_bounds(const model::StackChange& wanted) {
                             model::kStackServicesMax));
   }
   if (wanted.services.empty()) return fail(ErrorKind::invalid, "a stack needs a service");
+  const auto is_long = [](const std::string& hash) { return hash.size() > 16; };
+  if (wanted.notes.size() > kStackObjectsMax || std::ranges::any_of(wanted.notes, is_long))
+    return fail(ErrorKind::too_large, "Notes: a deploy takes up to 1024 hashes of 16 characters");
   if (wanted.networks.size() + wanted.configs.size() + wanted.secrets.size() > kStackObjectsMax) {
     return fail(
         ErrorKind::too_large,
@@ -245,6 +269,12 @@ Result<model::StackChange> plan_rollback(const store::View& view, const std::str
                             .rollback_to = to,
                             .skips_jobs = true,
                             .services = (*found)->services};
+  for (model::ServiceSpec& spec : change.services) {
+    const auto present = stack.services.find(spec.name);
+    if (present == stack.services.end() || !undoes_shared_edit(view, stack, spec)) continue;
+    spec.task.force_update =
+        std::max(spec.task.force_update, view.spec_of(*present->second)->task.force_update) + 1;
+  }
   for (const model::ServiceSpec& spec : change.services) stack.services.erase(spec.name);
   for (const auto& [added, service] : stack.services) change.removed.push_back(added);
   return change;

@@ -9,12 +9,14 @@
 #include <set>
 
 #include "core/allocator/capacity.hpp"
+#include "core/base/text.hpp"
 #include "core/requests/file_requests.hpp"
 #include "core/requests/image_requests.hpp"
 #include "core/requests/network_requests.hpp"
 #include "core/requests/requests.hpp"
 #include "core/rules/mounts.hpp"
 #include "core/rules/networks.hpp"
+#include "core/rules/project_folders.hpp"
 #include "core/rules/task_templates.hpp"
 #include "core/scheduler/groups.hpp"
 #include "core/store/transaction_codec.hpp"
@@ -91,9 +93,15 @@ class StackSwitch {
     for (const scheduler::PlacementGroup& group : scheduler::groups_in(draft_, change_.stack))
       SKEP_TRY(scheduler::check_group(group));
     const uint64_t restored = change_.rollback_to;
-    SKEP_TRY(record(change_.user,
-                    restored == 0 ? "deploy" : "rollback to " + std::to_string(restored),
-                    restored));
+    const std::string reason =
+        restored != 0 ? "rollback to " + std::to_string(restored) : change_.reason;
+    SKEP_TRY(record(change_.user, reason.empty() ? "deploy" : reason, restored));
+    if (const Stack stack = read_stack(draft_, change_.stack);
+        reason.empty() && stack.newest() != 0) {
+      model::StackRevision newest = *stack.revisions.back();
+      newest.notes = change_.notes;
+      draft_.put(std::move(newest));
+    }
     for (Stack stack = read_stack(draft_, change_.stack);
          stack.revisions.size() > kStackRevisionsMax;
          stack.revisions.erase(stack.revisions.begin()))
@@ -244,6 +252,7 @@ class StackSwitch {
                               .rollback_to = rollback_to};
     std::map<std::string, const model::ServiceSpec*> last;
     if (!stack.revisions.empty()) {
+      next.notes = stack.revisions.back()->notes;
       for (const model::ServiceSpec& spec : stack.revisions.back()->services)
         last[spec.name] = &spec;
     }
@@ -290,6 +299,35 @@ Status change_stack(store::Draft& draft, const model::StackChange& change, model
         row);
   }
   return {};
+}
+
+model::ServiceSpec as_started(model::ServiceSpec spec) {
+  const auto label = spec.labels.extract(std::string(model::kStoppedLabel));
+  auto* mode = std::get_if<model::Replicated>(&spec.mode);
+  if (label && mode && mode->replicas == 0)
+    mode->replicas = model::parse_number<uint64_t>(label.mapped()).value_or(0);
+  spec.settings.is_stopped = false;
+  return spec;
+}
+
+Result<model::StackChange> plan_state(const store::View& view, const std::string& name,
+                                      StackState wanted) {
+  const Stack stack = read_stack(view, name);
+  if (stack.services.empty())
+    return fail(ErrorKind::not_found, "stack " + name + " not found; see `skep stack ls`");
+  const bool stops = wanted == StackState::stopped;
+  model::StackChange change{
+      .stack = name, .base = stack.fingerprint, .reason = stops ? "stop" : "start"};
+  for (const auto& entry : stack.services) {
+    const model::Service& service = *entry.second;
+    if (service.job && !service.is_scheduled()) continue;
+    model::ServiceSpec& spec = change.services.emplace_back(as_started(*view.spec_of(service)));
+    if (!stops) continue;
+    auto* mode = std::get_if<model::Replicated>(&spec.mode);
+    spec.labels.emplace(model::kStoppedLabel,
+                        std::to_string(mode ? std::exchange(mode->replicas, 0) : 1));
+  }
+  return change;
 }
 
 void forget_empty_stack(store::Draft& draft, const std::string& name) {

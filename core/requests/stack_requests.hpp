@@ -57,6 +57,15 @@ Result<std::vector<std::string>> plan_deploy(const store::View& view, model::Sta
 Result<model::StackChange> plan_rollback(const store::View& view, const std::string& name,
                                          uint64_t to);
 
+// Plans the change that stops the services of the stack `name`, or starts them again with the numbers
+// of replicas that they had (model::kStoppedLabel). Jobs without a schedule are left alone. Errors:
+// not_found.
+enum class StackState : uint8_t { stopped, started };
+Result<model::StackChange> plan_state(const store::View& view, const std::string& name,
+                                      StackState wanted);
+// `spec` as it is after its stack was started. A service that was scaled meanwhile keeps that number.
+model::ServiceSpec as_started(model::ServiceSpec spec);
+
 // Applies a stack's deploy or rollback to `draft`, and records a new stack revision. On an error,
 // `draft` is unchanged. A service whose spec stays the same is left alone, unless its last update
 // has failed or it is a failed job. Errors: conflict (the stack changed after `change` was

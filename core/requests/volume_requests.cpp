@@ -408,6 +408,7 @@ Status note_volume(store::Draft& draft, const model::VolumeNews& news) {
   row.hostname = node->description.hostname;
   row.state = VolumeRecord::State::confirmed;
   row.filled |= news.kind != Kind::made;
+  row.unwritten &= news.kind == Kind::made;
   if (row.mounts.empty()) row.mounts = told.mounts;
   draft.put(std::move(row));
   return {};

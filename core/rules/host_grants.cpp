@@ -2,6 +2,7 @@
 // --device`: SOURCE[:TARGET][:PERMISSIONS].
 // SPDX-License-Identifier: Apache-2.0
 #include "core/rules/host_grants.hpp"
+#include "core/base/text.hpp"
 
 #include <algorithm>
 
@@ -9,19 +10,6 @@ namespace skep::model {
 namespace {
 
 constexpr size_t kDevicesMax = 256;
-
-Device device_of(std::string_view text) {
-  Device device{.permissions = "rwm"};
-  const size_t last = text.rfind(':');
-  if (last != text.npos && !text.substr(last + 1).starts_with('/')) {
-    device.permissions = text.substr(last + 1);
-    text = text.substr(0, last);
-  }
-  const size_t colon = text.find(':');
-  device.source = text.substr(0, colon);
-  device.target = colon == text.npos ? text : text.substr(colon + 1);
-  return device;
-}
 
 // Parses the label `name`: true if it equals `on`, false if `off` or absent, else an error.
 Result<bool> switch_label(const Labels& labels, std::string_view name, const std::string& on,
@@ -34,6 +22,51 @@ Result<bool> switch_label(const Labels& labels, std::string_view name, const std
 }
 
 }  // namespace
+
+bool is_cdi_name(std::string_view source) {
+  constexpr size_t kBytesMax = 200;
+  const size_t slash = source.find('/'), equals = source.find('=');
+  const auto is_word = [&](size_t from, size_t to, std::string_view more) {
+    return from < to && is_alphanumeric(source.substr(from, to - from), more);
+  };
+  return slash < equals && equals != source.npos && source.size() <= kBytesMax &&
+         is_word(0, slash, "-_.") && is_word(slash + 1, equals, "-_.") &&
+         is_word(equals + 1, source.size(), "-_.:");
+}
+
+Device parse_device(std::string_view text) {
+  if (is_cdi_name(text)) return {.source = std::string(text)};
+  Device device{.permissions = "rwm"};
+  const size_t last = text.rfind(':');
+  if (last != text.npos && !text.substr(last + 1).starts_with('/')) {
+    device.permissions = text.substr(last + 1);
+    text = text.substr(0, last);
+  }
+  const size_t colon = text.find(':');
+  device.source = text.substr(0, colon);
+  device.target = colon == text.npos ? text : text.substr(colon + 1);
+  return device;
+}
+
+Result<std::vector<std::string>> cdi_names(const std::string& driver, int64_t count,
+                                           const std::vector<std::string>& ids) {
+  if (!driver.empty() && !is_among(driver, "nvidia amd cdi"))
+    return fail(ErrorKind::invalid,
+                "there is no device driver " + driver + "; use nvidia, amd or cdi");
+  if (count != 0 && !ids.empty())
+    return fail(ErrorKind::invalid, "a request for devices takes either a count or ids");
+  if (count > static_cast<int64_t>(kDevicesMax))
+    return fail(ErrorKind::invalid, "a container can have at most 256 devices");
+  std::vector<std::string> names = ids;
+  if (count < 0) names = {"all"};
+  for (int64_t index = 0; index < count; ++index) names.push_back(std::to_string(index));
+  for (std::string& name : names) {
+    if (driver != "cdi") name = (driver.empty() ? "nvidia" : driver) + ".com/gpu=" + name;
+    if (!is_cdi_name(name))
+      return fail(ErrorKind::invalid, "'" + name + "' isn't a CDI name such as nvidia.com/gpu=0");
+  }
+  return names;
+}
 
 Status apply_router_label(const Labels& labels, ContainerSpec& container) {
   SKEP_TRY_ASSIGN(container.router, switch_label(labels, kRouterLabel, "true", "false"));
@@ -50,7 +83,7 @@ Status apply_host_labels(const Labels& service_labels, ContainerSpec& container)
   if (label == service_labels.end()) return {};
   for (std::string_view rest = label->second; !rest.empty();) {
     const size_t comma = std::min(rest.find(','), rest.size());
-    container.devices.push_back(device_of(rest.substr(0, comma)));
+    container.devices.push_back(parse_device(rest.substr(0, comma)));
     rest.remove_prefix(std::min(comma + 1, rest.size()));
   }
   return validate_devices("Labels: label 'skep.device'", container.devices);
@@ -71,6 +104,7 @@ Status validate_devices(std::string_view field, const std::vector<Device>& devic
   };
   if (devices.size() > kDevicesMax) return wrong("more than 256 devices");
   for (const Device& device : devices) {
+    if (is_cdi_name(device.source)) continue;
     for (const std::string& path : {device.source, device.target}) {
       if (!path.starts_with('/') || path.find('\0') != path.npos)
         return wrong("'" + path + "' is not an absolute path");

@@ -18,8 +18,9 @@
 
 namespace skep::model {
 
-// Service label: Devices of the node that the tasks get, each as `PATH[:TARGET[:PERMISSIONS]]`. The
-// service runs only on nodes whose `services_may_use` has "devices".
+// Service label: Devices of the node that the tasks get, each as `PATH[:TARGET[:PERMISSIONS]]`, or
+// as a CDI name such as `nvidia.com/gpu=all`. The service runs only on nodes whose `services_may_use`
+// has "devices", and that offer those CDI devices.
 // Example: skep.device=/dev/fuse,/dev/sda:/dev/xvda:r
 inline constexpr std::string_view kDeviceLabel = "skep.device";
 // Service label: With the value `true`, the tasks are privileged, as with `docker run
@@ -38,7 +39,19 @@ inline constexpr std::string_view kRouterLabel = "skep.router";
 
 inline constexpr std::array<std::string_view, 3> kHostGrants = {"devices", "privileged",
                                                                 "host-pid"};
-inline constexpr const char* kGrantPluginType = "Grant";  // of an EnginePlugin
+inline constexpr const char* kGrantPluginType = "Grant";    // of an EnginePlugin
+inline constexpr const char* kDevicePluginType = "Device";  // likewise; its name is a CDI name
+
+// Whether `source`, of a Device, has the form VENDOR/CLASS=NAME of the Container Device Interface.
+// Such a Device has neither a target nor permissions: the node's CDI files say what it brings.
+bool is_cdi_name(std::string_view source);
+// Parses a device as `docker run --device` does. validate_devices() checks the result.
+Device parse_device(std::string_view text);
+// The CDI names for a request as in Docker's DeviceRequests and Compose's reservations: the devices
+// `ids` of `driver`, or else its first `count`, or all if that is negative. The driver is "nvidia",
+// which is the default, "amd", or "cdi" for ids that are CDI names. Errors: invalid.
+Result<std::vector<std::string>> cdi_names(const std::string& driver, int64_t count,
+                                           const std::vector<std::string>& ids);
 
 // Sets the container's devices, `privileged`, `host_pid` and `router` from a service's labels.
 // Errors: invalid.

@@ -98,10 +98,6 @@ std::string move_warning(const VolumeClaim& claim);
 //
 // core/scheduler/groups.hpp keeps those services on one node. Pure; any thread.
 
-// Set by skep: Marks a volume that `skep stack deploy` has made for a bind such as `./data`. The
-// value is the folder's path.
-inline constexpr const char* kStackFolderLabel = "skep.stack.folder";
-
 // Whether the service shares its local volumes with other services (label `skep.volumes=share`).
 // Its tasks then stay on the node that has those volumes, as with `skep.volumes=pin`.
 bool shares_volumes(const ServiceSpec& spec);

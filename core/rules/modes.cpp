@@ -26,6 +26,7 @@ NodeFit node_fit(const ServiceSpec& spec, const Node& node) {
   const bool stays = spec.settings.stays_on_drain;
   if ((node.is_drained() || node.is_shutting_down()) && !stays) return NodeFit::stop;
   if (!satisfies_constraints(node, spec.task)) return NodeFit::stop;
+  if (spec.settings.is_stopped && std::holds_alternative<Global>(spec.mode)) return NodeFit::stop;
   const bool open = (stays || node.spec.availability == NodeAvailability::active) &&
                     node.is_ready() && !node.is_shutting_down();
   return open ? NodeFit::run : NodeFit::hold;

@@ -7,6 +7,7 @@
 
 #include "core/base/text.hpp"
 #include "core/model/cluster_volume.hpp"
+#include "core/rules/project_folders.hpp"
 
 namespace skep::model {
 namespace {
@@ -121,10 +122,6 @@ Status validate_mount(const Mount& mount) {
 std::string_view mount_type_name(MountType type) {
   constexpr std::string_view kTypeNames[] = {"bind", "volume", "tmpfs", "cluster"};
   return kTypeNames[static_cast<size_t>(type)];
-}
-
-std::string files_image_of(const Mount& mount) {
-  return mount.volume ? label_value(mount.volume->labels, kStackFilesLabel) : "";
 }
 
 std::string volume_driver_name(std::string_view name) {

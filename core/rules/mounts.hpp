@@ -22,17 +22,6 @@ inline constexpr size_t kVolumeNameLengthMax = 128;  // the driver contract's li
 inline constexpr std::string_view kLocalVolumeDriver = "local";
 inline constexpr std::string_view kLocalVolumePlugin = "volume-local";
 
-// Set by skep: On a volume mount, names the stored image with the files that `skep stack deploy` has
-// uploaded for a bind such as `./dags`. A node fills a new volume from that image.
-inline constexpr const char* kStackFilesLabel = "skep.stack.files";
-// Set by skep: Marks a volume that a node won't fill again. The value names the stored image that
-// its first files came from, by which a deploy sees whether the folder has changed.
-inline constexpr const char* kStackFilledLabel = "skep.stack.filled";
-
-// The image that the mount's label kStackFilesLabel names, or "". An anonymous volume with such an
-// image is one container's copy of the files: it may be read-only, and is never kept.
-std::string files_image_of(const Mount& mount);
-
 // Converts a user-supplied volume driver name to Docker's: "" and "volume-local" become "local".
 // Other names are unchanged.
 std::string volume_driver_name(std::string_view name);

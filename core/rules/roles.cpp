@@ -37,6 +37,9 @@ constexpr std::array kHarmlessLabels = {kProgressDeadlineLabel,
                                         kScheduleLabel,
                                         kVolumeOverlapLabel,
                                         kAnonymousVolumesLabel,
+                                        kStoppedLabel,
+                                        kAttendedLabel,
+                                        std::string_view(kStartupLabel),
                                         std::string_view(kWrittenForLabel),
                                         std::string_view(kDependsOnLabel)};
 

@@ -56,16 +56,17 @@ constexpr std::array kKnownReservedLabels = {kProgressDeadlineLabel,
                                              kScheduleLabel,
                                              kAnonymousVolumesLabel,
                                              kAddressLabel,
+                                             kStoppedLabel,
+                                             kAttendedLabel,
+                                             std::string_view(kStartupLabel),
                                              std::string_view(kWrittenForLabel),
                                              std::string_view(kDependsOnLabel)};
 
 // Service labels that take one of two values: the name, and then the values.
 constexpr std::array<std::string_view, 3> kChoiceLabels[] = {
-    {kApiLabel, "host", "read"},
-    {kWrittenForLabel, "machine", "swarm"},
-    {kAnonymousVolumesLabel, "keep", "remove"},
-    {kOnDrainLabel, "stay", "stop"},
-    {kVolumeOverlapLabel, "allow", "prevent"},
+    {kApiLabel, "host", "read"},         {kWrittenForLabel, "machine", "swarm"},
+    {kStartupLabel, "compose", "swarm"}, {kAnonymousVolumesLabel, "keep", "remove"},
+    {kOnDrainLabel, "stay", "stop"},     {kVolumeOverlapLabel, "allow", "prevent"},
 };
 
 tl::unexpected<Error> refuse(std::string_view field, std::string_view why) {
@@ -449,6 +450,11 @@ Result<LabelSettings> parse_label_settings(const ServiceSpec& spec) {
   SKEP_TRY(validate_data_labels(spec.labels));
   for (const Mount& mount : spec.task.container.mounts) {
     if (mount.volume) SKEP_TRY(validate_data_labels(mount.volume->labels));
+  }
+  if (const auto label = spec.labels.find(std::string(kStoppedLabel)); label != spec.labels.end()) {
+    if (parse_number<uint64_t>(label->second).value_or(UINT64_MAX) > kReplicasMax)
+      return refuse_label(*label, "expected a number of replicas");
+    settings.is_stopped = true;
   }
   const auto on_drain = spec.labels.find(std::string(kOnDrainLabel));
   settings.stays_on_drain = on_drain != spec.labels.end() && on_drain->second == "stay";

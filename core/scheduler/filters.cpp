@@ -94,6 +94,13 @@ bool has_grants(const Demand& demand, const Offer& offer) {
   });
 }
 
+bool has_devices(const Demand& demand, const Offer& offer) {
+  return std::ranges::all_of(demand.spec->task.container.devices, [&](const model::Device& one) {
+    return !model::is_cdi_name(one.source) ||
+           has_plugin(offer, {model::kDevicePluginType, one.source});
+  });
+}
+
 bool meets_constraints(const Demand& demand, const Offer& offer) {
   return model::matches_all(demand.constraints, *offer.load.node);
 }
@@ -197,6 +204,7 @@ constexpr Filter kFilters[] = {
     {&has_network_drivers, "no {driver} network driver on {}"},
     {&has_balancer, "no load balancer for published ports on {}"},
     {&reads_spec, "skep is too old on {}"},
+    {&has_devices, "no such CDI device on {}, see skep node inspect and /etc/cdi there"},
     {&has_grants, "not allowed by services_may_use on {}"},
     {&has_tunnels, "no working tunnel to other nodes on {}"},
     {&has_encryption, "an encrypted network needs WireGuard on {}"},

@@ -10,6 +10,7 @@
 #include "core/base/text.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/platforms.hpp"
+#include "core/rules/project_folders.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::scheduler {
@@ -187,6 +188,17 @@ class SiteSurvey {
     site_.volumes[volume] = {*place, best};
   }
 
+  // False for a project's folder that the task has found unwritten, or hasn't been let at yet.
+  bool may_have_written(const Task& task, const std::string& volume) const {
+    const auto is_observed = [&](const model::Mount& mount) {
+      return mount.source == volume && model::is_observed(mount);
+    };
+    if (task.desired == model::TaskState::ready ||
+        (!task.wanted() && task.status.state < model::TaskState::ready))
+      return std::ranges::none_of(view_.spec_of(task)->task.container.mounts, is_observed);
+    return !model::is_unwritten(task.status, volume);
+  }
+
   std::optional<VolumeNode> locate_by_tasks(const std::string& volume,
                                             const std::set<std::string>& users) {
     std::optional<VolumeNode> place;
@@ -194,7 +206,8 @@ class SiteSurvey {
       for (const store::Row<Task>& task : placed_[user]) {
         // A task that is still waiting for the volume doesn't prove that the volume is on its node:
         // the volume may have been moved since the task was placed.
-        if (!store::mounts_volume(view_, *task, volume) || may_await_volume(*task, volume))
+        if (!store::mounts_volume(view_, *task, volume) || may_await_volume(*task, volume) ||
+            !may_have_written(*task, volume))
           continue;
         const store::Row<model::Node> node = view_.node(task->node);
         add_claim(view_,

@@ -13,6 +13,7 @@
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/networks.hpp"
 #include "core/rules/platforms.hpp"
+#include "core/rules/project_folders.hpp"
 #include "core/scheduler/filters.hpp"
 #include "core/scheduler/tunnels.hpp"
 #include "core/scheduler/volume_nodes.hpp"
@@ -131,6 +132,36 @@ bool may_run_on(const store::View& view, const Task& task, const PlacementGroup&
   return site.is_settled ? site.node == node : suits_group(view, group, node);
 }
 
+// The node of the slot's last task, if the slot should stay there as long as it can; else null. That
+// is so for a port at 127.0.0.1, which people reach by a tunnel to that node, and for an observed
+// folder, which is then spared a new copy.
+store::Row<model::Node> preferred_node(const store::View& view, const Task& task,
+                                       const model::TaskSpec& spec) {
+  const auto is_loopback = [](const model::PortConfig& port) {
+    return port.address.bits >> 24 == 127;
+  };
+  if (task.slot.node || (std::ranges::none_of(spec.host_ports, is_loopback) &&
+                         std::ranges::none_of(spec.container.mounts, &model::is_observed)))
+    return nullptr;
+  store::Row<Task> last;
+  const auto rank = [](const Task& one) { return std::pair(!one.ended(), one.status.applied_at); };
+  view.each_task_of_slot(task.service, task.slot, [&](const store::Row<Task>& other) {
+    if (other->node && (!last || rank(*last) < rank(*other))) last = other;
+  });
+  if (!last) {  // a stopped stack has no tasks, but its services know where those were
+    const store::Row<model::Service> service = view.service(task.service);
+    const bool knows = service && !service->log_nodes.empty() && task.slot.number == 1;
+    const store::Row<model::Node> node =
+        knows ? view.node(service->log_nodes.back().node) : nullptr;
+    return node && takes_tasks(*node) ? node : nullptr;
+  }
+  if (last->stops_for.rebalance) return nullptr;
+  // If its program never ran, the node may be at fault, as when another process has the port.
+  const model::TaskCondition* failure = last->status.conditions.find(ConditionKind::failed);
+  const store::Row<model::Node> node = view.node(last->node);
+  return node && takes_tasks(*node) && (!failure || failure->causes.exit_code) ? node : nullptr;
+}
+
 // Places the tasks of one service and spec. The references must outlive this object.
 class SpecPass {
  public:
@@ -182,6 +213,7 @@ class SpecPass {
       if (!volume_node) volume_node = volume_node_under_former_name(*task);
       if (volume_node && keep_at_volume_node(task, *volume_node)) continue;
       if (!volume_node && task->returns_to && keep_for_reboot(task, *task)) continue;
+      if (!volume_node && keep_at_preferred_node(task)) continue;
       if (postpone_untied(task)) continue;
       Refusals ignored;
       if (demand_.volumes.is_empty()) {
@@ -254,6 +286,13 @@ class SpecPass {
     leave_pending(task, "waiting for a task on " + node->description.hostname + " to stop", {},
                   ConditionKind::awaits_stop);
     return true;
+  }
+
+  // Places the task on its preferred_node(), or queues it there. Returns false if it can't.
+  bool keep_at_preferred_node(const store::Row<Task>& task) {
+    const store::Row<model::Node> node = preferred_node(draft_, *task, demand_.spec->task);
+    Refusals ignored;
+    return node && suits_group(draft_, group_, node) && place_or_queue(task, node, ignored);
   }
 
   // Places the task on the node that has its local volumes, or lets it wait for that node. Returns
@@ -352,6 +391,7 @@ class SpecPass {
   // Places a task on a node that suits its whole group, and so makes that the group's node.
   void place_first_of_group(const store::Row<Task>& task) {
     if (site_.returning && keep_for_reboot(task, *site_.returning)) return;
+    if (keep_at_preferred_node(task)) return;
     if (!to_avoid_) to_avoid_ = nodes_to_avoid(draft_, group_, loads_, demand_, unsuitable_);
     const Result<std::set<model::NodeId>>& nodes = *to_avoid_;
     if (!nodes)

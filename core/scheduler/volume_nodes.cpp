@@ -178,7 +178,7 @@ store::Row<model::VolumeClaim> claim_on_filled(const store::View& view, const st
     return nullptr;
   auto records = store::records_named(view, volume);
   std::erase_if(records, [&](const store::Row<model::VolumeRecord>& one) {
-    return !one->filled || one->shared || store::is_lost(view, *one);
+    return !one->filled || one->unwritten || one->shared || store::is_lost(view, *one);
   });
   if (records.size() != 1) return nullptr;
   return std::make_shared<model::VolumeClaim>(model::VolumeClaim{

@@ -12,8 +12,11 @@
 #include "core/orchestrator/modes.hpp"
 #include "core/orchestrator/restart.hpp"
 #include "core/orchestrator/versions.hpp"
+#include "core/rules/local_volumes.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/networks.hpp"
+#include "core/rules/project_folders.hpp"
+#include "core/store/volume_records.hpp"
 #include "core/store/volumes.hpp"
 #include "core/update/match.hpp"
 
@@ -159,8 +162,17 @@ std::string explain_error(const store::View& view, const Task& task) {
 Reason failure_of(const store::View& view, const Task& task) {
   if (task.status.state == TaskState::complete)
     return {"its program ends with exit code 0 instead of staying in the foreground", task.id};
-  return {explain_error(view, task),
-          task.status.state == TaskState::failed ? task.id : model::TaskId()};
+  if (task.status.state != TaskState::failed) return {explain_error(view, task)};
+  // Later tasks often fail only on what the first one has left behind, such as a lock file.
+  const Task* first = nullptr;
+  view.each_task_of_slot(task.service, task.slot, [&](const store::Row<Task>& other) {
+    if (other->is_first_failure && (!first || changed_at(*first) < changed_at(*other)))
+      first = other.get();
+  });
+  const std::string text = explain_error(view, task);
+  if (!first) return {text, task.id};
+  const std::string cause = explain_error(view, *first);
+  return {cause == text ? text : text + "; the first failure was: " + cause, first->id};
 }
 
 // Whether the service has only waited briefly for a dependency to become ready, which is normal in
@@ -276,6 +288,26 @@ std::map<std::string, Reason> schedule_problems(const model::Service& service,
     problems[name + " may repeat a run"].text =
         "the leader's clock was set back from " + model::time_text(time);
   return problems;
+}
+
+// A node that is cut off goes on running its task, which may then write to a folder for the first time,
+// after the replica has left. Returns the record of such a folder, or null.
+store::Row<model::VolumeRecord> abandoned_folder(const store::View& view,
+                                                 const model::Service& service,
+                                                 const model::ServiceSpec& spec) {
+  for (const model::Mount& mount : spec.task.container.mounts) {
+    if (!model::is_observed(mount) || !model::shares_volumes(spec)) continue;
+    std::set<model::NodeId> nodes;
+    view.each_task_of_service(service.id, [&](const store::Row<Task>& task) {
+      if (task->wanted() && task->status.state == TaskState::running) nodes.insert(task->node);
+    });
+    for (const store::Row<model::VolumeRecord>& record : store::records_named(view, mount.source)) {
+      if (!nodes.empty() && !nodes.contains(record->node) && !record->unwritten &&
+          record->state == model::VolumeRecord::State::confirmed)
+        return record;
+    }
+  }
+  return nullptr;
 }
 
 // Counts the tasks of one service. They may be passed to add() in any order.
@@ -395,11 +427,19 @@ std::vector<Problem> problems_of(const store::View& view, const model::Service& 
   } else if (closed) {
     const char* what = spec->task.reloads() ? " is out of date" : " refuses connections";
     add(Level::warning, Check::services, service.name + what, *closed);
-  } else if (model::is_global(spec->mode) && counts == TaskCounts() &&
+  } else if (model::is_global(spec->mode) && counts == TaskCounts() && !spec->settings.is_stopped &&
              !fits_any_node(view, *spec)) {
     add(Level::critical, Check::services, service.name + " runs nowhere",
         {with_settings("no node that is up and active meets its constraints", {.constraints = true},
                        spec->task)});
+  }
+  if (const store::Row<model::VolumeRecord> folder = abandoned_folder(view, service, *spec)) {
+    add(Level::warning, Check::services,
+        service.name + " runs without the files that it wrote on " + folder->hostname,
+        {fmt::format(
+            "fetch them with `skep --node {1} volume backup {0} FILE`, and then run `skep --node "
+            "{1} volume rm {0}`",
+            folder->name, folder->hostname)});
   }
   if (service.job) return problems;
   const model::Rollout update = service.rollout.value_or(model::Rollout());

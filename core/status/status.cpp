@@ -172,9 +172,15 @@ class Assessment {
 
   std::string services() {
     size_t all = 0, full = 0;
+    size_t stopped = 0;
+    bool has_jobs = false;
     report_.counts = count_tasks(view_);
     view_.each_service([&](const store::Row<model::Service>& service) {
       const TaskCounts counts = report_.counts.at(service->id);
+      const model::Labels& labels = view_.spec_of(*service)->labels;
+      if (labels.contains(std::string(model::kAttendedLabel))) return;  // its client reports on it
+      stopped += labels.contains(std::string(model::kStoppedLabel));
+      has_jobs |= service->job.has_value();
       all += !service->job;
       full += !service->job && counts.running + counts.completed >= counts.desired;
       for (Problem& problem : problems_of(view_, *service, counts, facts_.now))
@@ -190,9 +196,10 @@ class Assessment {
                                   "the placement group of " + group.names() + " isn't on one node",
                                   why});
     }
-    return all == 0 ? "none"
-                    : share(full, all, "run all their tasks") +
-                          (all < report_.counts.size() ? ", not counting jobs" : "");
+    return all == 0
+               ? "none"
+               : share(full, all, "run all their tasks") + (has_jobs ? ", not counting jobs" : "") +
+                     (stopped == 0 ? "" : fmt::format("; {} stopped", stopped));
   }
 
   // Returns a summary of the rollouts, such as "2 in progress; 1 with a problem". Call it after

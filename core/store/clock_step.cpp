@@ -62,6 +62,7 @@ void ClockStep::move(TableOf<model::Task>& tasks) const {
 void ClockStep::move(TableOf<model::Service>& services) const {
   move_times(services, [this](auto& service, auto set) {
     for (auto* time : {&service.meta.created_at, &service.meta.updated_at}) set(*time, date(*time));
+    for (auto& one : service.log_nodes) set(one.until, timer(one.until));
     if (service.job) set(service.job->last_execution, timer(service.job->last_execution));
     if (auto& update = service.rollout) {
       for (auto* time : {&update->started_at, &update->completed_at}) set(*time, timer(*time));

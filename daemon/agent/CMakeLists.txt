@@ -12,7 +12,7 @@ skep_library(skep_agent
   SOURCES agent.cpp agent_db.cpp identity_text.cpp
     containers/container_files.cpp containers/container_request.cpp containers/container_table.cpp
     containers/exec_streams.cpp containers/log_reader.cpp containers/log_request.cpp containers/resolv_conf.cpp
-    containers/stdio_streams.cpp
+    containers/former_logs.cpp containers/stdio_streams.cpp
     copies/capture.cpp copies/node_copies.cpp
     images/image_config.cpp images/node_images.cpp images/task_images.cpp
     lifecycle/container_controller.cpp lifecycle/dead_mounts.cpp lifecycle/files_step.cpp lifecycle/health_step.cpp
@@ -26,7 +26,7 @@ skep_library(skep_agent
     networks/container/sandbox_ports.cpp networks/container/sandboxes.cpp networks/container/user_networks.cpp
     standalone/node_standalone_containers.cpp standalone/standalone_container.cpp
     tasks/listening.cpp tasks/shutdown.cpp tasks/sidecars.cpp tasks/task_container.cpp tasks/task_controller.cpp
-    tasks/task_set.cpp
+    tasks/folders.cpp tasks/task_set.cpp
     volumes/archive_process.cpp volumes/cluster_volumes.cpp volumes/node_volumes.cpp volumes/path_probes.cpp
     volumes/volume_drivers.cpp
   LINK skep_async skep_model skep_endpoints skep_probes skep_health skep_images skep_netcheck skep_ports skep_drivers

@@ -15,8 +15,10 @@
 
 #include "core/base/text.hpp"
 #include "core/dispatcher/dead_disk.hpp"
+#include "core/rules/host_grants.hpp"
 #include "core/rules/networks.hpp"
 #include "daemon/agent/containers/container_files.hpp"
+#include "daemon/agent/containers/former_logs.hpp"
 #include "daemon/agent/copies/node_copies.hpp"
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
@@ -89,6 +91,9 @@ class Sweeper {
     while (true) {
       sweep_due_ = false;
       co_await sweep();
+      std::function<Status()> prune = std::bind_front(&prune_former_logs, node_.options.data_dir,
+                                                      node_.options.clock(), FormerLogBounds());
+      warn_on_error(co_await node_.disk.run(std::move(prune)));
       co_await node_.images.recount();
       co_await node_.db->checkpoint(node_.disk);
       // Wait for the next sweep for orphans. Start it early if the runtime recovers from an outage,
@@ -310,6 +315,8 @@ class NodeAgent final : public Agent {
   model::NodeDescription description(std::vector<model::EnginePlugin> plugins) const override {
     model::NodeDescription node = describe_node(node_.options.hostname);
     node.plugins = std::move(plugins);
+    for (const std::string& name : node_.runtime_status.cdi_devices)
+      node.plugins.push_back({model::kDevicePluginType, name});
     node.cluster_drivers = node_.volumes.driver_set().cluster_drivers();
     node.shared_drivers = node_.volumes.driver_set().shared_drivers();
     node.standalone_volumes = node_.volumes.plugin_volumes_of(
@@ -439,9 +446,19 @@ class NodeAgent final : public Agent {
       if (!runtime_lost_at_) runtime_lost_at_ = base::mono_time();
       return;
     }
+    note_devices(health.cdi_devices);
     if (std::exchange(runtime_lost_at_, std::nullopt)) node_.options.description_changed();
     sweeper_.note_runtime_recovery();
     node_.runtime_recovered.notify();
+  }
+
+  void note_devices(std::vector<std::string> names) {
+    constexpr size_t kOfferedMax = 64;  // a node's description is limited
+    std::erase_if(names, [](const std::string& name) { return !model::is_cdi_name(name); });
+    std::ranges::stable_sort(names, {}, &std::string::size);  // "all" and numbers before UUIDs
+    names.resize(std::min(names.size(), kOfferedMax));
+    if (std::exchange(node_.runtime_status.cdi_devices, names) != names)
+      node_.options.description_changed();
   }
 
   // Passes each of the runtime's out-of-memory events to the object that manages the affected

@@ -34,6 +34,7 @@ struct RuntimeStatus {
   std::string error;        // "runtime containerd is not reachable: ..."; empty if healthy
   std::string version;      // "containerd 1.6.20"
   std::string oci_runtime;  // "runc"
+  std::vector<std::string> cdi_devices;  // "nvidia.com/gpu=0"
 };
 
 struct NodeContext {

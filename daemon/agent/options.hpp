@@ -92,6 +92,9 @@ struct AgentOptions {
   // often a flapping server changes the task's status, which costs a write on every manager.
   std::chrono::milliseconds log_problem_period{3000};
 
+  // The time between two looks at a task's observed folders. Large ones get a longer pause.
+  std::chrono::milliseconds folder_period{3000};
+
   // The folder for the FIFOs of all transfers of images and files.
   std::string fifo_folder() const { return run_dir + "/images"; }
 };

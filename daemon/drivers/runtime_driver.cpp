@@ -1,6 +1,7 @@
 // Converts between skepd's container types and the runtime driver's messages (skep/runtime.h).
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/runtime_driver.hpp"
+#include "core/rules/host_grants.hpp"
 
 #include <algorithm>
 #include <array>
@@ -92,8 +93,13 @@ CreateContainer create_request(const ContainerRequest& request) {
                          .mounts = driver_mounts(request.mounts),
                          .labels = spec.labels,
                          .log = log_of(request)};
-  for (const model::Device& one : spec.devices)
-    create.devices.push_back({one.source, one.target, one.permissions});
+  for (const model::Device& one : spec.devices) {
+    if (model::is_cdi_name(one.source)) {
+      create.cdi_devices.push_back(one.source);
+    } else {
+      create.devices.push_back({one.source, one.target, one.permissions});
+    }
+  }
   for (const model::Ulimit& one : spec.ulimits)
     create.ulimits.push_back({one.name, one.soft, one.hard});
   if (const model::SelinuxContext& label = spec.privileges.selinux; !label.disable) {

@@ -61,6 +61,12 @@ std::optional<ClusterEvent> row_event(const store::Replaced<model::Service>& cha
   const auto& [before, after] = change;
   ClusterEvent event = bare_event(change, "service", change.row().id.str(), change.row().name);
   if (!before || !after) return event;
+  if (before->log_nodes != after->log_nodes) {
+    model::Service rest = *after;
+    rest.meta = before->meta;
+    rest.log_nodes = before->log_nodes;
+    if (rest == *before) return std::nullopt;
+  }
   add_if_changed(event, "updatestate", update_state_text(*before), update_state_text(*after));
   const store::Row<model::ServiceSpec> then = view.spec_of(*before);
   const store::Row<model::ServiceSpec> now = view.spec_of(*after);

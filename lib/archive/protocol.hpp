@@ -8,7 +8,14 @@
 //
 //   measure   counts files and bytes, and sends them as `progress`
 //   pack      sends an archive of the volume as `data`, along with `progress` and `warning`
-//   unpack    extracts `data` messages until an empty one, sends `staged`, and waits for `commit`
+//   unpack    extracts `data` messages until an empty one, sends `staged`, and waits for `commit`.
+//             If that has a payload, the files are marked as the upload of that id (uploads.hpp)
+//   edit      like unpack, but applies the files as the upload ID. The payload of `commit` is empty,
+//             or a tar with more of its files
+//   edit-file the same for the upload of a single file
+//   upload    sends `room`, whose payload is the id of the folder's upload
+//   look      sends `room`: whether the folder is written, its stamp as `bytes`, and why it has
+//             become the program's. ID is the stamp of a look that found it unwritten, or empty
 //   verify    like unpack, but before `staged` it compares the disk with the archive's digest
 //   tidy      cleans up after any interrupted unpack with this ID, and sends `room` (free space)
 //   recover   cleans up after every interrupted unpack. Requires: no other node is unpacking

@@ -142,15 +142,15 @@ bool is_data(const std::string& name) {
   return has_others || !listed;
 }
 
-Status replace_files(const std::string& id, const std::string& only,
-                     const std::function<Status(const Tree&)>& fill) {
-  const std::string staging = kStagingPrefix + id;
+// Returns the lock of the staging folder.
+static Result<Descriptor> fill_staging(const std::string& staging,
+                                       const std::function<Status(const Tree&)>& fill) {
   const std::string fresh = staging + "/new";
   const std::string old = staging + "/old";
   SKEP_TRY(remove_abandoned());
   for (const std::string& folder : {staging, old, fresh})
     SKEP_TRY(must(mkdir(folder.c_str(), 0700), "making a folder in the volume"));
-  SKEP_TRY_ASSIGN(const Descriptor lock, lock_folder(staging));
+  SKEP_TRY_ASSIGN(Descriptor lock, lock_folder(staging));
   SKEP_TRY(replace_attributes(fresh, {}));    // or the new files would inherit the volume's ACL
   SKEP_TRY(copy_owner_and_mode(".", fresh));  // for an archive that doesn't list "."
   const Descriptor volume = open_folder(".");
@@ -159,6 +159,20 @@ Status replace_files(const std::string& id, const std::string& only,
   const Status filled = fill(staged);
   SKEP_TRY(must(fchdir(volume.get()), "entering the volume"));
   SKEP_TRY(filled);
+  return lock;
+}
+
+Status stage_files(const std::string& id, const std::function<Status(const Tree&)>& fill) {
+  SKEP_TRY(fill_staging(kStagingPrefix + id, fill));
+  return {};
+}
+
+Status replace_files(const std::string& id, const std::string& only,
+                     const std::function<Status(const Tree&)>& fill) {
+  const std::string staging = kStagingPrefix + id;
+  const std::string fresh = staging + "/new";
+  const std::string old = staging + "/old";
+  SKEP_TRY_ASSIGN(const Descriptor lock, fill_staging(staging, fill));
   if (!only.empty()) {
     const std::string file = fresh + "/" + only;
     struct stat about {};

@@ -11,9 +11,17 @@
 
 namespace skep::archiver {
 
+// The id, and the staging folder, of every copy of an upload (uploads.hpp). They are always the same,
+// so each attempt cleans up after the last one.
+inline constexpr const char* kFillId = "of-the-files-of-a-stack-folder";
+inline const std::string kFillStaging = std::string(".skep-restore-") + kFillId;
+
 // Whether a top-level entry of the volume is user data. Everything is, except for a restore's
 // staging folder and an empty lost+found.
 bool is_data(const std::string& name);
+// Calls `fill` with an empty staging folder, which is the working directory while it runs. Leaves the
+// volume's files alone. Call tidy() with the same `id` afterwards.
+Status stage_files(const std::string& id, const std::function<Status(const Tree&)>& fill);
 // Replaces all of the volume's files. The callback `fill` creates the new files in an empty staging
 // folder, which is the working directory while it runs. Call tidy() with the same `id` afterwards.
 // If `only` isn't empty, replaces just the regular file of that name.

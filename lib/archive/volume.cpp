@@ -28,6 +28,7 @@
 #include "lib/archive/protocol.hpp"
 #include "lib/archive/spool.hpp"
 #include "lib/archive/staging.hpp"
+#include "lib/archive/uploads.hpp"
 
 namespace skep::archiver {
 namespace {
@@ -447,7 +448,8 @@ Status verify(const Tree& staged, const Decompressor& input) {
   return fail(ErrorKind::internal, "the copy on the disk differs from the original");
 }
 
-Status stage_archive(const Tree& staged, const std::string& action) {
+// Unpacks the archive that skepd sends. Returns the payload of its `commit`.
+Result<std::string> stage_archive(const Tree& staged, const std::string& action) {
   Decompressor input;
   std::string plain;
   const Input next = [&]() -> Result<std::string_view> {
@@ -461,8 +463,40 @@ Status stage_archive(const Tree& staged, const std::string& action) {
   SKEP_TRY(must(syncfs(staged.root.get()), "writing to the disk"));
   if (action == "verify") SKEP_TRY(verify(staged, input));
   SKEP_TRY(send_message({Kind::staged}));
-  SKEP_TRY(receive_message(Kind::commit));
-  return {};
+  return receive_message(Kind::commit);
+}
+
+// Shows skepd now and then that the storage isn't hung.
+Pulse make_pulse() {
+  return [steps = uint64_t{0}]() mutable {
+    return ++steps % (8 * kStepsPerReport) == 0 ? send_message({Kind::progress}) : Status();
+  };
+}
+
+// `stamp` is from an earlier look that found the folder unwritten, or empty.
+Status look_at_folder(const Volume& volume, const std::string& stamp) {
+  SKEP_TRY_ASSIGN(const uint64_t now, folder_stamp(volume, make_pulse()));
+  FolderSurvey survey;
+  if (stamp != std::to_string(now)) {
+    SKEP_TRY_ASSIGN(survey, survey_folder(volume, make_pulse()));
+  }
+  return send_message({.kind = Kind::room, .has_data = survey.is_written(), .bytes = now},
+                      survey.taken_because);
+}
+
+Status edit_folder(const Volume& volume, const std::string& upload, UploadKind kind) {
+  SKEP_TRY(tidy(kFillId));
+  const Status edited = stage_files(kFillId, [&](const Tree& staged) -> Status {
+    SKEP_TRY_ASSIGN(const std::string keys, stage_archive(staged, "unpack"));
+    const Input next = [rest = std::string_view(keys)]() mutable -> Result<std::string_view> {
+      return std::exchange(rest, {});
+    };
+    if (!keys.empty())
+      SKEP_TRY(write_tree(staged, {}, [&](const Sink& sink) { return read_archive(next, sink); }));
+    return apply_upload(volume, staged, upload, kind, make_pulse());
+  });
+  const Status tidied = tidy(kFillId);
+  return edited ? tidied : edited;
 }
 
 Status send_room(const Volume& volume) {
@@ -521,7 +555,8 @@ Status volume_job(const std::string& action, const std::string& folder, const st
   // unpacking with this locale, libarchive would apply Unicode normalisation to the names.
   const bool packs = action == "pack" || action == "capture";
   if (packs) std::setlocale(LC_CTYPE, "C.UTF-8");
-  const bool reads = packs || action == "measure" || action == "check";
+  const bool reads =
+      packs || action == "measure" || action == "check" || action == "look" || action == "upload";
   Spool spool(action == "capture" ? id : "");
   Volume volume;
   if (part != ".") volume.only = part;
@@ -531,14 +566,20 @@ Status volume_job(const std::string& action, const std::string& folder, const st
   if (action == "pack") return pack(volume);
   if (action == "capture") return capture(volume, spool);
   if (action == "check") return check_stream();
+  if (action == "upload") return send_message({Kind::room}, upload_of(volume));
+  if (action == "look") return look_at_folder(volume, id);
+  if (action == "edit") return edit_folder(volume, id, UploadKind::folder);
+  if (action == "edit-file") return edit_folder(volume, id, UploadKind::file);
   if (action == "chown") return hand_over(volume, id);
   if (action == "measure")
     return Scan().run(volume, {Detail::basic}, [](const Entry&) { return Status(); });
   for (const std::string& other : interrupted) SKEP_TRY(tidy(other));
   if (action == "recover") return {};
   if (action == "tidy") return tidy(id).and_then([&] { return send_room(volume); });
-  const Status replaced = replace_files(
-      id, volume.only, [&](const Tree& staged) { return stage_archive(staged, action); });
+  const Status replaced = replace_files(id, volume.only, [&](const Tree& staged) -> Status {
+    SKEP_TRY_ASSIGN(const std::string upload, stage_archive(staged, action));
+    return upload.empty() ? Status() : mark_upload(staged, upload, make_pulse());
+  });
   const Status tidied = tidy(id);
   return replaced ? tidied : replaced;
 }

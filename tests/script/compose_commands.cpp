@@ -29,6 +29,7 @@ class ComposeScript {
       return model::replace_all(model::join({words.begin() + word, words.end()}, " "), "\\n", "\n");
     };
     if (words[0] == "file") return disk_.files["/app/" + words.at(1)] = from(2), "";
+    if (words[0] == "was_for_one_machine") return for_one_machine_.insert("app_" + words.at(1)), "";
     if (words[0] == "untried") return untried_.empty() ? "" : model::join(untried_, " ") + "\n";
     std::erase_if(untried_,
                   [&](const std::string& key) { return command.starts_with("web " + key + ":"); });
@@ -50,6 +51,7 @@ class ComposeScript {
     SKEP_TRY_ASSIGN(const compose::Translation result, compose::translate(project, disk_));
     std::string text;
     for (const std::string& note : result.notes) text += "note: " + note + "\n";
+    for (const std::string& detail : result.details) text += "detail: " + detail + "\n";
     Json request = Json::parse(result.deploy);
     return text + request["Services"][0]["TaskTemplate"]["RestartPolicy"].dump() + "\n";
   }
@@ -58,16 +60,19 @@ class ComposeScript {
     SKEP_TRY_ASSIGN(const compose::Project plainest, load("services: {web: {image: a}}"));
     SKEP_TRY_ASSIGN(const compose::Translation plain, compose::translate(plainest, disk_));
     SKEP_TRY_ASSIGN(const compose::Project project, load(file));
-    SKEP_TRY_ASSIGN(const compose::Translation result, compose::translate(project, disk_));
+    SKEP_TRY_ASSIGN(const compose::Translation result,
+                    compose::translate(project, disk_, for_one_machine_));
     std::string text;
-    const std::string usual_note = "skep.written-for=swarm";  // nearly every service causes it
-    for (const std::string& note : result.notes) {
-      if (!note.ends_with(usual_note)) text += "note: " + note + "\n";
+    for (const std::string& note : result.notes) text += "note: " + note + "\n";
+    for (const std::string& detail : result.details) {
+      // Every service says what the file was written for, which `policy` shows.
+      if (detail.find("skep.startup=") == detail.npos) text += "detail: " + detail + "\n";
     }
     for (const compose::Build& build : result.builds)
       text += "build " + model::join(build.arguments, " ") + "\n";
     for (const compose::Upload& upload : result.uploads) text += "upload " + upload.path + "\n";
     Json before = Json::parse(plain.deploy), after = Json::parse(result.deploy);
+    after.erase("Notes");
     // Compared with the plainest service of the same name.
     for (size_t i = 0; i < after["Services"].size(); ++i) {
       const std::string name = after["Services"][i].value("Name", "").substr(4);
@@ -89,6 +94,7 @@ class ComposeScript {
   }
 
   MemoryDisk disk_;
+  std::set<std::string> for_one_machine_;
   std::vector<std::string> untried_ = compose::keys_of("service");
 };
 

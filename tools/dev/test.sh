@@ -72,7 +72,7 @@ usual_tests() {
     fetch_builders
     fetch_prometheus
     fetch_peer seaweedfs seaweedfs=4 weed
-    python3 -B tests/support/apps/wordpress.py
+    python3 -B tests/support/apps/more_images.py
     install_missing "$site_packages"
     install_missing "sanitizers: libclang-rt-$clang-dev llvm-$clang"
     when_idle build_both_sanitized >out/sanitized.log 2>&1 &

@@ -610,6 +610,11 @@ void fields(auto& visit, Is<model::JobStatus> auto& value) {
   SKEP_FIELD(schedule_error);
 }
 
+void fields(auto& visit, Is<model::LogNode> auto& value) {
+  SKEP_FIELD(node);
+  SKEP_FIELD_AS(until, until_unix_ns);
+}
+
 void fields(auto& visit, Is<model::Service> auto& value) {
   SKEP_FIELD(id);
   SKEP_FIELD(meta);
@@ -621,6 +626,7 @@ void fields(auto& visit, Is<model::Service> auto& value) {
   SKEP_FIELD(virtual_ips);
   SKEP_FIELD(job);
   SKEP_FIELD(wait);
+  SKEP_FIELD(log_nodes);
 }
 
 // --- task
@@ -653,6 +659,7 @@ void fields(auto& visit, Is<model::TaskStatus> auto& value) {
   SKEP_FIELD(binds_files_only);
   SKEP_FIELD(nonlocal_volumes);
   SKEP_FIELD(anonymous_volumes);
+  SKEP_FIELD(unwritten_folders);
   SKEP_FIELD(health_checked);
   SKEP_FIELD(interrupted);
   SKEP_FIELD(host_ports);
@@ -683,6 +690,7 @@ void fields(auto& visit, Is<model::Task> auto& value) {
   SKEP_FIELD_AS(stops_for.lost_node, stops_for_lost_node);
   SKEP_FIELD_AS(stops_for.rebalance, stops_for_rebalance);
   SKEP_FIELD(gave_up);
+  SKEP_FIELD(is_first_failure);
   SKEP_FIELD(expected_volumes);
   SKEP_FIELD(awaits_expected_volumes);
   visit(OrNone{value.returns_to}, SKEP_WIRE(returns_to));
@@ -755,6 +763,7 @@ void fields(auto& visit, Is<model::StackRevision> auto& value) {
   SKEP_FIELD(services);
   SKEP_FIELD(changed);
   SKEP_FIELD(rollback_to);
+  SKEP_FIELD(notes);
 }
 
 void fields(auto& visit, Is<model::StackChange> auto& value) {
@@ -768,6 +777,8 @@ void fields(auto& visit, Is<model::StackChange> auto& value) {
   SKEP_FIELD(secrets);
   SKEP_FIELD(services);
   SKEP_FIELD(removed);
+  SKEP_FIELD(notes);
+  SKEP_FIELD(reason);
 }
 
 // --- the functions of codec.hpp

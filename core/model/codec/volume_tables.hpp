@@ -38,6 +38,7 @@ void fields(auto& visit, Is<model::VolumeRecord> auto& value) {
   SKEP_FIELD(state);
   SKEP_FIELD(shared);
   SKEP_FIELD(reported_shared);
+  SKEP_FIELD(unwritten);
   SKEP_FIELD(filled);
   SKEP_FIELD(driver);
   SKEP_FIELD(labels);

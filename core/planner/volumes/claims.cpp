@@ -5,6 +5,8 @@
 // rejected task creates no claim, and an evicted task can't pull the claim back to its node. While
 // a slot runs on two nodes, as in a start-first update, the claim stays: the new task may yet fail.
 //
+// A project's folder has no claim while its node reports it unwritten (project_folders.hpp).
+//
 // Claims outlive their service, so that a deploy after `stack rm` finds the data again. Only the
 // oldest unused ones are ever deleted (docs/internals/decisions/0067). A slot's claims are derived from its
 // tasks' rows, so it may be checked any number of times.
@@ -19,6 +21,7 @@
 
 #include "core/planner/module.hpp"
 #include "core/rules/local_volumes.hpp"
+#include "core/rules/project_folders.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::planner {
@@ -50,6 +53,7 @@ void update_claim(store::Draft& draft, const std::string& volume,
   const Task& task = at_volume_node == users.end() ? *users.front() : **at_volume_node;
   const store::Row<model::VolumeRecord> record = draft.get(model::record_id(task.node, volume));
   if ((record && record->shared) || std::ranges::count(task.status.nonlocal_volumes, volume) > 0 ||
+      model::is_unwritten(task.status, volume) ||
       (before && store::is_named_after_node(draft, task, *before)))
     return draft.erase(id);
   // Limit the number of volume claims (records of which node has a volume) per slot. Otherwise a
@@ -71,6 +75,20 @@ void update_claim(store::Draft& draft, const std::string& volume,
     claim.moved_task = task.id;
   }
   draft.put(std::move(claim));
+}
+
+// A node looks at a task's folders once more after the task has ended. Follows what that has changed.
+void follow_last_look(store::Draft& draft, const Change<Task>& change) {
+  const Task& task = *change.after;
+  for (const std::string& volume : task.status.unwritten_folders) {
+    const store::Row<VolumeClaim> claim = draft.get(model::claim_id(task, volume));
+    if (claim && claim->node == task.node) draft.erase(claim->id);
+  }
+  for (const std::string& volume : change.before->status.unwritten_folders) {
+    if (!task.slot.node && !model::is_unwritten(task.status, volume) &&
+        !draft.get(model::claim_id(task, volume)) && draft.spec_of(task))
+      update_claim(draft, volume, {change.after});
+  }
 }
 
 // Updates one slot's volume claims, which record the node on which the slot last used each local
@@ -119,7 +137,8 @@ class VolumeClaims final : public Module {
     if (!has_started(*task) || (task->ended() && !task->wanted())) return;
     for (const std::string& volume : model::slot_volumes(*task, *view.spec_of(*task))) {
       const store::Row<VolumeClaim> claim = view.get(model::claim_id(*task, volume));
-      if (!claim || claim->node != task->node || !task->status.nonlocal_volumes.empty())
+      if (!claim || claim->node != task->node || !task->status.nonlocal_volumes.empty() ||
+          !task->status.unwritten_folders.empty())
         budgeted_.defer({task->service, task->slot});
     }
   }
@@ -133,6 +152,9 @@ class VolumeClaims final : public Module {
     if (task.status.state < TaskState::starting) return;
     const store::Row<model::ServiceSpec> spec = view.spec_of(task);
     if (!spec) return;
+    if (change.before && change.after && task.ended() && !change.before->ended() &&
+        task.status.unwritten_folders != change.before->status.unwritten_folders)
+      last_looks_.push_back(change);
     size_t volumes = std::ranges::count_if(spec->task.container.mounts, &model::may_be_local) +
                      model::data_binds(spec->task, spec->labels).size();
     if (model::keeps_anonymous_volumes(spec->labels))
@@ -145,6 +167,8 @@ class VolumeClaims final : public Module {
   }
 
   void decide(store::Draft& draft, model::WallTime, Batch& batch) override {
+    for (const Change<Task>& change : std::exchange(last_looks_, {}))
+      follow_last_look(draft, change);
     for (const auto& [service, slot] : std::exchange(due_, {})) update_claims(draft, service, slot);
     budgeted_.work_off(draft, batch, [&](const auto& slot, store::Budget& budget) {
       budget.charge(store::kReadsPerWrite + update_claims(draft, slot.first, slot.second));
@@ -187,6 +211,7 @@ class VolumeClaims final : public Module {
   size_t unused_kept_;
   size_t added_ = 0;  // claims since drop_unused()
   std::set<std::pair<model::ServiceId, model::Slot>> due_;
+  std::vector<Change<Task>> last_looks_;
   // Slots whose volume claims (the records of which node has a slot's local volumes) are updated
   // over several batches, whereas those in `due_` are updated at once. These are slots with many
   // volumes, and slots that a new leader finds when it reads the store.

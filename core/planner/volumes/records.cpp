@@ -11,6 +11,7 @@
 
 #include "core/planner/module.hpp"
 #include "core/rules/features.hpp"
+#include "core/rules/project_folders.hpp"
 #include "core/rules/volume_devices.hpp"
 #include "core/store/volume_records.hpp"
 #include "core/store/volumes.hpp"
@@ -134,6 +135,11 @@ void confirm(store::Draft& draft, const Seen& seen, const VolumeRecord& assigned
   row.reported_shared = std::ranges::any_of(task.status.nonlocal_volumes, [&](const auto& name) {
     return name == row.name || name == source;
   });
+  const auto finds_unwritten = [&](const store::Row<Task>& user) {
+    return !has_used_volumes(*user) || model::is_unwritten(user->status, row.name);
+  };
+  row.unwritten = finds_unwritten(seen.task) &&
+                  std::ranges::all_of(store::tasks_using(draft, row), finds_unwritten);
   if (!assigned.driver && is_plain_by_now(row)) {
     row.shared = false;
     row.driver.reset();
@@ -193,7 +199,8 @@ void drop_unguarded(store::Draft& draft, model::NodeId node) {
     return model::guards_data(store::labels_of(draft, mount));
   };
   for (const store::Row<VolumeRecord>& row : store::records_on(draft, node)) {
-    if (!model::guards_data(row->labels) && std::ranges::none_of(row->mounts, is_guarded))
+    if (row->unwritten ||
+        (!model::guards_data(row->labels) && std::ranges::none_of(row->mounts, is_guarded)))
       draft.erase(row->id);
   }
 }

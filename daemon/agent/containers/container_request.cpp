@@ -11,6 +11,7 @@
 #include "core/base/time_text.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/mounts.hpp"
+#include "core/rules/project_folders.hpp"
 #include "daemon/agent/containers/container_files.hpp"
 
 namespace skep::agent {

@@ -85,8 +85,13 @@ struct Container {
   std::vector<ContainerMount> mounts;
   std::shared_ptr<const StandaloneRecord> standalone{};  // null for a task's container
   std::string network_of{};  // the id of the container whose network namespace it shares, if any
-  bool is_sidecar_task = false;  // its service has the label skep.network-of
+  bool is_sidecar_task = false;   // its service has the label skep.network-of
+  bool is_attended_task = false;  // its service has the label skep.attended
 
+  // Whether its input ends when that of the first attached client does, as with Docker's StdinOnce.
+  bool has_input_once() const {
+    return !spec.tty && (standalone ? standalone->spec.stdin_once : is_attended_task);
+  }
   bool has_process() const {
     return state == ContainerState::running || state == ContainerState::paused;
   }
@@ -110,6 +115,22 @@ struct LogQuery {
   model::WallTime until;
   // Optional. With `follow`, called each time all of a running container's output was delivered.
   std::function<void()> caught_up{};
+  // The rest is for the logs of services, and is applied by the API.
+  std::string grep{};   // only lines with this text count, in any case of ASCII letters
+  bool former = false;  // include the tasks that have left the history
+};
+
+// The log of a task whose container has been removed (former_logs.hpp).
+struct FormerLog {
+  model::ServiceId service;
+  model::TaskId task;
+  uint64_t slot = 0;
+  bool is_repetition = false;  // the task has only repeated its predecessor's failure
+  // The rest is set by a listing.
+  std::string folder{};
+  model::WallTime written_at{};  // its last line
+  model::WallTime kept_at{};
+  uint64_t bytes = 0;  // on the disk
 };
 
 struct ExecConfig {
@@ -178,6 +199,12 @@ class Containers {
   virtual asio::awaitable<Status> logs(
       std::string id, LogQuery query,
       std::function<asio::awaitable<bool>(const LogLine&)> sink) = 0;
+
+  // Lists the logs that this node keeps of the service's former tasks, oldest first.
+  virtual asio::awaitable<Result<std::vector<FormerLog>>> former_logs(model::ServiceId service) = 0;
+  // Like logs(), for one of those. It has no lines if it was deleted meanwhile.
+  virtual asio::awaitable<Status> read_former(
+      FormerLog log, LogQuery query, std::function<asio::awaitable<bool>(const LogLine&)> sink) = 0;
 
   virtual Result<std::string> exec_create(ExecConfig config) = 0;  // exec id, 64 hex
   virtual Result<ExecState> exec_inspect(std::string_view exec_id) const = 0;

@@ -172,7 +172,7 @@ std::string StdioStreams::input_mark(const std::string& id) const {
 
 Status StdioStreams::mark_input_taken(const std::string& id) const {
   const std::shared_ptr<const Container> row = table_.get(id);
-  if (!row || !row->standalone || !row->standalone->spec.stdin_once || row->spec.tty) return {};
+  if (!row || !row->has_input_once()) return {};
   const std::string path = input_mark(id);
   const Descriptor mark(::open(path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600));
   if (!mark) return fail_errno(path);

@@ -14,6 +14,7 @@
 #include "core/rules/volume_devices.hpp"
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
+#include "daemon/agent/lifecycle/steps.hpp"
 #include "daemon/agent/standalone/standalone_container.hpp"
 #include "daemon/agent/volumes/volumes.hpp"
 #include "daemon/base/async/sleep.hpp"
@@ -130,13 +131,9 @@ std::vector<std::string> NodeCopies::command(const char* action, const CopyRecor
 
 asio::awaitable<Result<std::pair<archiver::Head, std::string>>> NodeCopies::resolve(
     std::string path) {
-  ArchiveProcess process(node_.loop);
-  SKEP_CO_TRY(process.start({node_.options.archive_program, "locate", path, ""}));
-  const Result<archiver::Head> found =
-      co_await process.wait_for(archiver::Kind::room, ArchiveProcess::kStepMax);
-  co_await process.end();
-  SKEP_CO_TRY(found);
-  co_return std::pair(*found, process.payload());
+  const std::vector<std::string> words = {node_.options.archive_program, "locate", path, ""};
+  SKEP_CO_TRY_ASSIGN(const ArchiverReply found, co_await ask_archiver(words, archiver::Kind::room));
+  co_return std::pair(found.head, found.payload);
 }
 
 std::string NodeCopies::folder_of(const std::string& name) const {
@@ -236,16 +233,13 @@ asio::awaitable<Status> NodeCopies::write(const VolumeCopy& copy, CopyRecord& re
   Result<Volume> old = node_.volumes.find(record.volume);
   if (done && !record.created && old && old->labels.erase(kOriginMark) > 0)
     done = co_await node_.volumes.relabel(record.volume, old->labels);
-  if (done) done = co_await process.commit();
+  if (done) done = co_await process.commit(copy.upload);
   co_await process.end();
   if (done) record.created = record.staging = false;
   if (done && has_labels) done = co_await node_.volumes.accept(record.volume);
   if (done && has_labels && copy.volume.labels.contains(kOriginMark))
     done = co_await node_.volumes.set_label(record.volume, kOriginMark,
                                             copy.volume.labels.at(kOriginMark));
-  if (done && !copy.filled_from.empty())
-    done =
-        co_await node_.volumes.set_label(record.volume, model::kStackFilledLabel, copy.filled_from);
   co_return done;
 }
 
@@ -261,11 +255,8 @@ asio::awaitable<Result<std::string>> NodeCopies::prepare_target(const VolumeCopy
                                                   (copy.is_file ? "file" : "folder") +
                                                   ", as in the archive; move it away");
     if (found == missing && copy.action == VolumeCopy::Action::check) co_return record.folder;
-    ArchiveProcess process(node_.loop);
-    SKEP_CO_TRY(process.start(command("create", record, record.folder)));
-    const auto made = co_await process.wait_for(archiver::Kind::done, ArchiveProcess::kStepMax);
-    co_await process.end();
-    SKEP_CO_TRY(made);
+    SKEP_CO_TRY(
+        co_await ask_archiver(command("create", record, record.folder), archiver::Kind::done));
   } else if (copy.lease.empty()) {
     record.created = !node_.volumes.find(record.volume);
     if (record.created) SKEP_CO_TRY(co_await save(record));
@@ -313,12 +304,14 @@ asio::awaitable<Result<std::string>> NodeCopies::mount(CopyRecord& record, Acces
 
 asio::awaitable<Result<archiver::Head>> NodeCopies::tidy(const CopyRecord& record,
                                                          std::string path) {
-  ArchiveProcess process(node_.loop);
-  SKEP_CO_TRY(process.start(command("tidy", record, path)));
-  const Result<archiver::Head> room =
-      co_await process.wait_for(archiver::Kind::room, ArchiveProcess::kStepMax);
-  co_await process.end();
-  co_return room;
+  SKEP_CO_TRY_ASSIGN(const ArchiverReply room,
+                     co_await ask_archiver(command("tidy", record, path), archiver::Kind::room));
+  co_return room.head;
+}
+
+asio::awaitable<Result<std::string>> NodeCopies::why_taken(std::string volume) {
+  SKEP_CO_TRY_ASSIGN(const FolderLook look, co_await look_at_folder(node_, volume, ""));
+  co_return look.taken_because;
 }
 
 asio::awaitable<Status> NodeCopies::set_spare(std::string volume, bool spare) {

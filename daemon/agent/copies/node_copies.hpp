@@ -46,6 +46,7 @@ class NodeCopies final : public VolumeCopies {
   asio::awaitable<Status> run(VolumeCopy copy) override;
   std::unique_ptr<VolumeCapture> capture() override;
   asio::awaitable<Status> set_spare(std::string volume, bool spare) override;
+  asio::awaitable<Result<std::string>> why_taken(std::string volume) override;
 
   // Returns the ids under which running backups and restores have mounted their volumes. These ids
   // belong to no container, but the periodic cleanup of leftover mounts must not release their

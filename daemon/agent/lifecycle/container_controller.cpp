@@ -248,6 +248,13 @@ asio::awaitable<Status> ContainerController::undo_from(size_t step, Undo extent)
   co_return co_await both(undo_from(step + 1, extent), steps_[step]->undo(extent));
 }
 
+std::shared_ptr<void> ContainerController::attend() {
+  std::shared_ptr<void> token = attendance_.lock();
+  if (!token) attendance_ = token = std::make_shared<char>();
+  changed().notify();
+  return token;
+}
+
 bool ContainerController::is_hidden() const {
   return stored().intended && !describing_ && !node_.table.get(id_);
 }

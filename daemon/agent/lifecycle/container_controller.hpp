@@ -82,6 +82,10 @@ class ContainerController {
   const std::optional<ProcessExit>& exit() const { return exit_; }
   std::optional<bool> binds_files_only() const { return shared_.binds_files_only; }
   const std::string& probe_error() const { return shared_.probe_error; }
+  const std::string& refused_edits() const { return shared_.refused_edits; }
+  // Records that a client waits for the container's exit, for as long as it keeps the result.
+  std::shared_ptr<void> attend();
+  bool is_attended() const { return !attendance_.expired(); }
   // Whether the container is meant to run, now or later.
   bool is_wanted() const { return shared_.owner.intent() == ContainerOwner::Intent::run; }
   // Whether the container may exist although `docker ps` doesn't list it: it was never fully
@@ -125,6 +129,7 @@ class ContainerController {
   std::string log_problem_;  // see log_problem()
   std::optional<ProcessExit> exit_;
   std::string failure_;
+  std::weak_ptr<void> attendance_;
   bool shown_ = false;          // the container is, or was, in the ContainerTable
   bool oom_announced_ = false;  // the OOM event was published since the last start
   bool watching_ = false;

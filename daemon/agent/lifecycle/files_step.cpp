@@ -1,11 +1,13 @@
 // The container setup step that writes the container's hosts, hostname and resolv.conf files. They
-// and the log folder are deleted when the container is removed. network_step.cpp later adds the
+// are deleted when the container is removed, and so is its log unless that is a task's. network_step.cpp later adds the
 // container's address to the hosts file.
 // SPDX-License-Identifier: Apache-2.0
 #include <functional>
 
 #include "daemon/agent/containers/container_files.hpp"
+#include "daemon/agent/containers/former_logs.hpp"
 #include "daemon/agent/containers/resolv_conf.hpp"
+#include "daemon/agent/errors.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
 #include "daemon/base/log.hpp"
 
@@ -38,8 +40,12 @@ class FilesStep final : public ContainerStep {
     if (const std::string problem = warning(); !problem.empty()) {
       base::log_warning("agent", "container " + container_.config.name + " is removed; " + problem);
     }
-    std::function<Status()> remove_folders = [files, logs]() -> Status {
+    std::function<Status()> remove_folders = [files, logs, former = container_.owner.former_log(),
+                                              data_dir =
+                                                  container_.node.options.data_dir]() -> Status {
       SKEP_TRY(remove_folder(files));
+      // On a full disk the log is given up, because removing a service must make room.
+      if (former) warn_on_error(keep_former_log(data_dir, logs, *former));
       return remove_folder(logs);
     };
     co_return co_await container_.node.disk.run(std::move(remove_folders));

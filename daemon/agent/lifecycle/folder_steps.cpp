@@ -1,9 +1,9 @@
 // The two container setup steps for a volume that stands in for a folder of a Compose project.
 //
-// The first fills the volume from a stored image, whose only layer is an archive as `volume restore`
-// takes it. The files appear all at once, and a label then marks the volume as filled. Until then,
-// every container that mounts the volume takes the work up again, so none sees half of the files.
-// A volume that has data is never filled.
+// The first brings the volume up to date with the upload that the mount names: a stored image, whose
+// only layer is an archive as `volume restore` takes it, and perhaps a secret with more files. The
+// container starts only once they are all there. If the folder has become the program's, it stays as
+// it is, and the container starts with that (lib/archive/uploads.hpp).
 //
 // The second gives the files to the container's user. It follows the container's creation, because
 // only the runtime can turn a user's name into a number.
@@ -13,14 +13,13 @@
 #include "core/base/text.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/mounts.hpp"
+#include "core/rules/project_folders.hpp"
+#include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
 #include "daemon/agent/volumes/archive_process.hpp"
 
 namespace skep::agent {
 namespace {
-
-// Names the staging folder. It is always the same, so each attempt cleans up after the last one.
-constexpr char kFillId[] = "of-the-files-of-a-stack-folder";
 
 // The volume that mounts_step has prepared for a mount of the spec, or null.
 drivers::ContainerMount* prepared_volume(StepContext& container, const model::Mount& mount) {
@@ -28,17 +27,6 @@ drivers::ContainerMount* prepared_volume(StepContext& container, const model::Mo
   const auto found = std::ranges::find(container.mounts, model::clean_path(mount.target),
                                        &drivers::ContainerMount::target);
   return found == container.mounts.end() || found->volume.empty() ? nullptr : &*found;
-}
-
-// Runs an action of skep-archive that takes no input, and returns its message of the kind `reply`.
-asio::awaitable<Result<archiver::Head>> ask_archiver(NodeContext& node, const char* action,
-                                                     std::string path, std::string id,
-                                                     archiver::Kind reply) {
-  ArchiveProcess process(node.loop);
-  SKEP_CO_TRY(process.start({node.options.archive_program, action, path, id}));
-  const Result<archiver::Head> head = co_await process.wait_for(reply, ArchiveProcess::kStepMax);
-  co_await process.end();
-  co_return head;
 }
 
 asio::awaitable<bool> pass_to_archiver(ArchiveProcess& process, std::string piece, Status& taken) {
@@ -51,39 +39,59 @@ class FillStep final : public ContainerStep {
   using ContainerStep::ContainerStep;
 
   asio::awaitable<Status> prepare() override {
+    container_.refused_edits.clear();
     for (const model::Mount& mount : container_.config.spec.container.mounts) {
       drivers::ContainerMount* prepared = prepared_volume(container_, mount);
-      const std::string image = model::files_image_of(mount);
-      if (!prepared || image.empty()) continue;
+      if (!prepared || model::files_image_of(mount).empty()) continue;
       prepared->populate = false;
-      const Status filled = co_await fill(prepared->volume, prepared->source, image);
-      if (!filled) co_return fail(filled.error().within("copying the files of " + mount.target));
+      const Result<std::string> refusal = co_await fill(mount, prepared->volume, prepared->source);
+      if (!refusal) co_return fail(refusal.error().within("copying the files of " + mount.target));
+      if (refusal->empty()) continue;
+      const std::string folder = model::label_value(mount.volume->labels, model::kStackFolderLabel);
+      model::append_item(container_.refused_edits, "; ", folder + ": " + *refusal);
     }
     co_return Status();
   }
 
  private:
-  asio::awaitable<Status> fill(std::string name, std::string path, std::string image) {
+  // The second archive of the mount's upload; empty if it has none.
+  Result<std::string> keys_of(const model::Mount& mount) const {
+    const std::string target = model::clean_path(model::upload_secret_target(mount.target));
+    SKEP_TRY_ASSIGN(const std::vector<SecretFile> files, container_.owner.secret_files());
+    const auto found = std::ranges::find(files, target, &SecretFile::target);
+    return found == files.end() ? "" : *found->data;
+  }
+
+  // Returns why the volume keeps other files than those of the upload; empty if it has the upload.
+  asio::awaitable<Result<std::string>> fill(model::Mount mount, std::string name,
+                                            std::string path) {
     NodeContext& node = container_.node;
+    const std::string image = model::files_image_of(mount);
+    SKEP_CO_TRY_ASSIGN(const std::string keys, keys_of(mount));
+    const std::string id = model::upload_id(image, keys.empty() ? "" : sha256_hex(keys));
     const async::NameLocks::Guard lock = co_await node.filling.hold(name);
-    SKEP_CO_TRY_ASSIGN(const Volume volume, node.volumes.find(name));
-    if (volume.labels.contains(model::kStackFilledLabel)) co_return Status();
+    std::vector<std::string> words = {node.options.archive_program, "upload", path, ""};
+    SKEP_CO_TRY_ASSIGN(const ArchiverReply present,
+                       co_await ask_archiver(words, archiver::Kind::room));
+    if (present.payload == id) co_return "";
+    words[1] = "look";
+    SKEP_CO_TRY_ASSIGN(const ArchiverReply look,
+                       co_await ask_archiver(words, archiver::Kind::room));
+    if (!look.payload.empty()) co_return look.payload;
+    // Otherwise an old spec could undo a refill, a restore, or another service's edit.
+    if (container_.config.keeps_folders && !present.payload.empty())
+      co_return "it has the files of another deploy; `skep service restart` brings these";
     const ImageNeed need{image, std::nullopt, image};
     SKEP_CO_TRY_ASSIGN(const TaskImage pulled,
                        co_await while_wanted(container_, node.task_images.ensure(need)));
-    SKEP_CO_TRY_ASSIGN(const archiver::Head room,
-                       co_await ask_archiver(node, "tidy", path, kFillId, archiver::Kind::room));
-    if (room.has_data) {  // from a backup, or from an attempt that ended just before the label
-      image = model::label_value(volume.labels, model::kStackFilesLabel);
-    } else {
-      ArchiveProcess process(node.loop);
-      SKEP_CO_TRY(process.start({node.options.archive_program, "unpack", path, kFillId}));
-      Status done = co_await while_wanted(container_, stage_layer(process, pulled.id));
-      if (done) done = co_await process.commit();
-      co_await process.end();
-      SKEP_CO_TRY(done);
-    }
-    co_return co_await node.volumes.set_label(name, model::kStackFilledLabel, image);
+    ArchiveProcess process(node.loop);
+    SKEP_CO_TRY(process.start({node.options.archive_program,
+                               mount.volume->subpath.empty() ? "edit" : "edit-file", path, id}));
+    Status done = co_await while_wanted(container_, stage_layer(process, pulled.id));
+    if (done) done = co_await process.commit(keys);
+    co_await process.end();
+    if (!done && done.error().kind != ErrorKind::conflict) co_return fail(done.error());
+    co_return done ? "" : done.error().message;
   }
 
   asio::awaitable<Status> stage_layer(ArchiveProcess& process, std::string image_id) {
@@ -133,8 +141,9 @@ class OwnerStep final : public ContainerStep {
       const std::string user = working_user(state.user, container_.config.spec.container);
       if (user.starts_with("0:")) break;
       const async::NameLocks::Guard lock = co_await node.filling.hold(prepared->volume);
-      const Result<archiver::Head> done =
-          co_await ask_archiver(node, "chown", prepared->source, user, archiver::Kind::done);
+      const std::vector<std::string> words = {node.options.archive_program, "chown",
+                                              prepared->source, user};
+      const Result<ArchiverReply> done = co_await ask_archiver(words, archiver::Kind::done);
       if (!done) co_return fail(done.error().within("setting the owner of " + mount.target));
     }
     co_return Status();
@@ -142,6 +151,17 @@ class OwnerStep final : public ContainerStep {
 };
 
 }  // namespace
+
+asio::awaitable<Result<FolderLook>> look_at_folder(NodeContext& node, std::string name,
+                                                   std::string stamp) {
+  const async::NameLocks::Guard lock = co_await node.filling.hold(name);
+  SKEP_CO_TRY_ASSIGN(const Volume volume, node.volumes.find(name));
+  if (volume.driver != model::kLocalVolumeDriver || !volume.options.empty() || volume.path.empty())
+    co_return fail(ErrorKind::invalid, "volume " + name + " isn't a plain folder");
+  const std::vector<std::string> words = {node.options.archive_program, "look", volume.path, stamp};
+  SKEP_CO_TRY_ASSIGN(const ArchiverReply look, co_await ask_archiver(words, archiver::Kind::room));
+  co_return FolderLook{look.head.has_data, look.payload, std::to_string(look.head.bytes)};
+}
 
 std::unique_ptr<ContainerStep> fill_step(StepContext& container) {
   return std::make_unique<FillStep>(container);

@@ -11,9 +11,11 @@
 #include <utility>
 
 #include "core/base/text.hpp"
+#include "core/model/stack.hpp"
 #include "daemon/agent/containers/container_files.hpp"
 #include "daemon/agent/containers/container_request.hpp"
 #include "daemon/agent/containers/exec_streams.hpp"
+#include "daemon/agent/containers/former_logs.hpp"
 #include "daemon/agent/containers/log_reader.hpp"
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
@@ -58,7 +60,7 @@ tl::unexpected<Error> no_such_exec(std::string_view id) {
   return fail(ErrorKind::not_found, "No such exec instance: " + std::string(id));
 }
 
-// Whether this is a task with the label skep.written-for=machine, which task_container() reads.
+// Whether this is a task that starts as in Compose (skep.startup), which task_container() reads.
 bool is_for_one_machine(const ContainerConfig& config) {
   return config.start_time == health::StartTime::unlimited;
 }
@@ -74,7 +76,22 @@ class NodeContainers final : public Containers {
   std::vector<std::shared_ptr<const Container>> list() const override { return node_.table.list(); }
 
   Result<std::shared_ptr<const Container>> find(std::string_view reference) const override {
-    return node_.table.find(reference);
+    const auto found = node_.table.find(reference);
+    if (found || found.error().kind != ErrorKind::not_found) return found;
+    // A Compose service's `container_name` stands for its task, if only one is running.
+    if (reference.starts_with('/')) reference.remove_prefix(1);
+    std::vector<std::shared_ptr<const Container>> named = node_.table.list();
+    // It must not capture what was meant for a service of that name.
+    const auto is_of_service = [&](const auto& one) {
+      return model::label_value(one->labels, "com.docker.swarm.service.name") == reference;
+    };
+    const bool is_service = std::ranges::any_of(named, is_of_service);
+    std::erase_if(named, [&](const std::shared_ptr<const Container>& one) {
+      const auto label = one->labels.find(model::kContainerNameLabel);
+      return one->standalone || !one->has_process() || label == one->labels.end() ||
+             label->second != reference || (is_service && !is_of_service(one));
+    });
+    return named.size() == 1 ? named.front() : found;
   }
 
   asio::awaitable<Result<bool>> stop(std::string id, std::string signal,
@@ -129,6 +146,8 @@ class NodeContainers final : public Containers {
   }
 
   asio::awaitable<Result<int64_t>> wait(std::string id, WaitCondition condition) override {
+    const auto owner = node_.owned.find(id);
+    const auto attendance = owner == node_.owned.end() ? nullptr : owner->second->attend();
     SKEP_CO_TRY_ASSIGN(std::shared_ptr<const Container> row, node_.table.find(id));
     const std::string full = row->id;
     const auto done = [condition, first = row->finished_at](const Container& now) {
@@ -165,6 +184,22 @@ class NodeContainers final : public Containers {
     source.watches = watches_;
     source.disk = &log_disk_;
     co_return co_await read_log(std::move(source), query, std::move(sink));
+  }
+
+  asio::awaitable<Result<std::vector<FormerLog>>> former_logs(model::ServiceId service) override {
+    const auto found = std::make_shared<std::vector<FormerLog>>();
+    std::function<Status()> list = [found, service, folder = node_.options.data_dir] {
+      *found = list_former_logs(folder, service);
+      return Status();
+    };
+    SKEP_CO_TRY(co_await log_disk_.run(std::move(list)));
+    co_return std::move(*found);
+  }
+
+  asio::awaitable<Status> read_former(FormerLog log, LogQuery query, LogSink sink) override {
+    query.follow = false;
+    LogSource source{.folder = log.folder, .ended = [] { return true; }, .disk = &log_disk_};
+    co_return co_await read_log(std::move(source), std::move(query), std::move(sink));
   }
 
   // An exec is an additional process in a container. A command that can't be started still gets an

@@ -2,6 +2,7 @@
 // mounts and network namespace that the earlier steps prepared. ContainerController itself removes
 // the container, because that must succeed before any step is undone.
 // SPDX-License-Identifier: Apache-2.0
+#include "core/rules/host_grants.hpp"
 #include "daemon/agent/containers/log_request.hpp"
 #include "daemon/agent/lifecycle/container_controller.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
@@ -15,6 +16,14 @@ class RuntimeStep final : public ContainerStep {
 
   asio::awaitable<Status> prepare() override {
     released_ = false;
+    const RuntimeStatus& runtime = container_.node.runtime_status;
+    for (const model::Device& device : container_.config.spec.container.devices) {
+      if (model::is_cdi_name(device.source) &&
+          std::ranges::count(runtime.cdi_devices, device.source) == 0)
+        co_return fail(runtime.version.empty() ? ErrorKind::unavailable : ErrorKind::invalid,
+                       "this node has no CDI device " + device.source +
+                           "; describe it in /etc/cdi, as `nvidia-ctk cdi generate` does");
+    }
     Result<drivers::CreatedContainer> made = co_await create();
     if (!made && made.error().kind == ErrorKind::not_found) {
       container_.image.reset();  // it was removed meanwhile

@@ -19,6 +19,7 @@
 #include <system_error>
 
 #include "core/rules/files.hpp"
+#include "core/rules/project_folders.hpp"
 #include "daemon/agent/containers/container_files.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
 #include "daemon/base/async/sleep.hpp"
@@ -142,6 +143,10 @@ class SecretsStep final : public ContainerStep {
     const base::MonoTime start = base::mono_time();
     Result<std::vector<SecretFile>> files = container_.owner.secret_files();
     const auto took = base::mono_time() - start;
+    const auto is_for_node = [](const SecretFile& file) {
+      return file.target.starts_with(model::kUploadSecretsFolder);
+    };
+    if (files) std::erase_if(*files, is_for_node);
     if (took > kCostly) next = start + 2 * took;
     co_return files;
   }

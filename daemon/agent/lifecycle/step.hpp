@@ -47,6 +47,8 @@ class ContainerOwner {
   virtual Status save_container() = 0;
   // Fills in the fields of a new ContainerTable entry that only this ContainerOwner knows.
   virtual void complete_row(Container&) const {}
+  // How the container's log is kept when the container is removed; nullopt: it is deleted.
+  virtual std::optional<FormerLog> former_log() const { return std::nullopt; }
 };
 
 // The state shared by the setup steps (image, network, mounts and so on) of one container.
@@ -62,6 +64,7 @@ struct StepContext {
   std::vector<drivers::ContainerMount> mounts{};
   std::optional<bool> binds_files_only{};  // as in TaskStatus, once the binds were checked
   std::string probe_error{};               // why the last probe had no result; usually empty
+  std::string refused_edits{};             // the project folders that lack their upload, and why
   bool create_only = false;                // this preparation makes no network and no process
 };
 

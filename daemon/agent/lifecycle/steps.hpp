@@ -21,7 +21,7 @@ inline constexpr MakeStep* kContainerSteps[] = {
     network_step,  // its namespace and interfaces
     image_step,    // pulls if need be
     mounts_step,   // binds, volumes and tmpfs
-    fill_step,     // copies a stack's folders into new volumes
+    fill_step,     // copies a project's folders into their volumes
     secrets_step,  // its secrets and configs, in memory
     health_step,   // decides whether it has a check
     runtime_step,  // creates the container
@@ -32,6 +32,17 @@ inline constexpr MakeStep* kContainerSteps[] = {
 // nothing if the image is set already. Errors: those of TaskImages and while_wanted(); invalid if
 // the image's configuration is unusable.
 asio::awaitable<Status> ensure_image(StepContext& container);
+
+// What a project's folder has, compared with its upload (lib/archive/uploads.hpp).
+struct FolderLook {
+  bool is_written = false;
+  std::string taken_because;  // why no edit arrives; usually empty
+  std::string stamp;
+};
+// Looks at the volume `name`. With the `stamp` of a look that found it unwritten, no content is read
+// unless a file has changed since. Errors: not_found; invalid if it has a driver; the storage's.
+asio::awaitable<Result<FolderLook>> look_at_folder(NodeContext& node, std::string name,
+                                                   std::string stamp);
 
 // Runs the container's health checks until cancelled, and stores and announces the results.
 // Requires: `container.stored.health` is set, and the container's ContainerTable entry is current.

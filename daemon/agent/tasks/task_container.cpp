@@ -144,8 +144,10 @@ TaskContainer task_container(const AssignedTask& assigned, const AgentOptions& o
     made.config.anonymous_volume_prefix = model::anonymous_volume_prefix(task);
   // Compose never stops a container for its health, so files for one machine rarely have a start
   // period that covers an installation or a migration.
-  if (model::label_value(assigned.service_labels, model::kWrittenForLabel) == "machine")
+  if (model::starts_as_in_compose(assigned.service_labels))
     made.config.start_time = health::StartTime::unlimited;
+  made.config.keeps_folders =
+      task.made_for.restart && (task.slot.node || !task.expected_volumes.empty());
   made.config.task_node = task.node;
   made.config.expected_volumes = task.expected_volumes;
   made.config.awaits_expected_volumes = task.awaits_expected_volumes;

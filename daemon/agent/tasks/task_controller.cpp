@@ -11,6 +11,7 @@
 #include "core/model/stack.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/network_attachments.hpp"
+#include "core/rules/project_folders.hpp"
 #include "core/rules/validate.hpp"
 #include "daemon/agent/containers/log_request.hpp"
 #include "daemon/agent/errors.hpp"
@@ -296,6 +297,7 @@ asio::awaitable<void> TaskController::step() {
       co_await prepare_step();
     }
   } else if (container_.exit()) {
+    co_await look_at_folders();
     end_by_exit();
   } else if (state == TaskState::starting && !has_process(stored_.status)) {
     co_await start_step();
@@ -319,6 +321,8 @@ asio::awaitable<void> TaskController::prepare_step() {
   std::ranges::copy(shared, std::back_inserter(status.nonlocal_volumes));
   if (was_prepared()) status.anonymous_volumes = kept_anonymous_volumes(container_);
   status.health_checked = stored_.container.health.has_value();
+  if (!container_.refused_edits().empty())
+    status.conditions.set({ConditionKind::edit_refused, container_.refused_edits()});
   recheck_owner();  // its exit may be why the preparation has failed
   if (unwanted()) co_return;
   if (prepared) {
@@ -375,13 +379,40 @@ bool TaskController::must_yield_to_predecessor() const {
   if (stored_.assigned.task.desired != TaskState::ready) return false;
   return is_sidecar() || model::has_fixed_address(*stored_.assigned.spec) ||
          std::ranges::any_of(
-             container_.config().spec.container.mounts,
-             [this](const model::Mount& mount) { return node_.volumes.may_be_exclusive(mount); });
+             container_.config().spec.container.mounts, [this](const model::Mount& mount) {
+               return node_.volumes.may_be_exclusive(mount) ||
+                      (!mount.source.empty() && !model::files_image_of(mount).empty());
+             });
+}
+
+bool TaskController::needs_attendance() const {
+  return stored_.assigned.service_labels.contains(std::string(model::kAttendedLabel));
+}
+
+asio::awaitable<Status> TaskController::await_attendance() {
+  const base::MonoTime limit = base::mono_time() + std::chrono::seconds(30);
+  while (needs_attendance() && !container_.is_attended()) {
+    if (unwanted() || base::mono_time() >= limit)
+      co_return fail(ErrorKind::invalid, "no client has come to attend it");
+    co_await container_.changed().changed_within(limit - base::mono_time());
+  }
+  co_return Status();
+}
+
+std::optional<FormerLog> TaskController::former_log() const {
+  if (needs_attendance()) return std::nullopt;  // its client has seen the output
+  const model::Task& task = stored_.assigned.task;
+  const std::shared_ptr<const Container> row = node_.table.get(container_.config().id);
+  const bool was_brief = row && row->finished_at - row->started_at < model::kRepeatedFailureWithin;
+  return FormerLog{task.service, task.id, task.slot.number,
+                   stored_.status.state == TaskState::failed && was_brief &&
+                       task.made_for.restart && !task.is_first_failure};
 }
 
 // Opens the host-mode ports and starts the container. prepare() would be too early to open them,
 // because the task that this one replaces may still be using them then.
 asio::awaitable<Result<int64_t>> TaskController::start() {
+  SKEP_CO_TRY(co_await await_attendance());
   SKEP_CO_TRY(await_predecessor(stored_.assigned.task, mounts_of(container_), node_));
   if (!stored_.assigned.spec->host_ports.empty() && stored_.status.host_ports.empty()) {
     SKEP_CO_TRY_ASSIGN(stored_.status.host_ports, co_await node_.sandboxes.ports().open(sandbox()));
@@ -435,18 +466,37 @@ asio::awaitable<void> TaskController::starting_step() {
     conditions.set({ConditionKind::degraded, std::move(warnings)});
   conditions.clear(ConditionKind::probe_failed);
   advance(TaskState::running, "started");
+  next_look_ =
+      base::mono_time() + node_.options.folder_period / 3;  // its entrypoint may be writing
   wake_sidecars();
 }
 
 asio::awaitable<void> TaskController::running_step() {
   note_health();
   if (!goes_on()) co_return;
-  const bool watches_logs = sends_logs(container_.config().spec);
-  if (watches_logs) note_log_problem();
+  std::optional<model::Nanoseconds> period;
+  const auto check_within = [&](model::Nanoseconds time) {
+    period = std::min(period.value_or(time), time);
+  };
+  if (needs_attendance() && !container_.is_attended()) {
+    container_.note_failure("its client has left");
+    if (const Status stopped = co_await container_.stop(); !stopped) warn(stopped.error());
+  }
+  if (observes_folders() && base::mono_time() >= next_look_) {
+    if (co_await look_at_folders()) publish_status();
+    co_return;  // the task's state may have changed meanwhile
+  }
+  if (!goes_on()) co_return;
+  if (needs_attendance()) check_within(std::chrono::milliseconds(500));
+  if (observes_folders()) check_within(next_look_ - base::mono_time());
+  if (sends_logs(container_.config().spec)) {
+    note_log_problem();
+    check_within(node_.options.log_problem_period);
+  }
   if (ports_due_ || has_closed_ports()) {
     co_await check_ports();
-  } else if (watches_logs) {
-    co_await container_.changed().changed_within(node_.options.log_problem_period);
+  } else if (period) {
+    co_await container_.changed().changed_within(*period);
   } else {
     co_await container_.changed().changed();
   }
@@ -526,7 +576,7 @@ void TaskController::end_by_exit() {
   const std::optional<model::RestartPolicy>& restart = stored_.assigned.spec->restart;
   if (error.empty() && container_.exit()->oom_killed && restart &&
       restart->condition == model::RestartCondition::on_failure &&
-      model::label_value(stored_.assigned.service_labels, model::kWrittenForLabel) == "machine")
+      model::starts_as_in_compose(stored_.assigned.service_labels))
     error = "a process was killed for lack of memory";
   if (error.empty()) {
     advance(TaskState::complete, "finished");
@@ -576,6 +626,7 @@ asio::awaitable<void> TaskController::shut_down_step() {
     co_return;
   }
   note_exit_code();
+  co_await look_at_folders();
   // Unmount the volumes before reporting the stop, because that report lets the successor start. If
   // the unmount fails, ended_step() tries again.
   const Status handed_over = co_await container_.undo(Undo::hand_over);
@@ -599,7 +650,9 @@ asio::awaitable<void> TaskController::ended_step() {
   // An ended task usually keeps its container. But remove the container if `docker ps` doesn't list
   // it, or if the task was rejected. Such a container would keep its volumes in use, and users
   // couldn't see what is using them.
-  const bool rejected = stored_.status.state == TaskState::rejected;
+  // The removal also ends the wait of a client that attends a task that couldn't start.
+  const bool rejected =
+      stored_.status.state == TaskState::rejected || (needs_attendance() && !container_.exit());
   if (container_.is_hidden() || (rejected && stored_.container.intended)) {
     done = co_await container_.undo(Undo::remove);
     if (done) done = save_container();

@@ -81,6 +81,8 @@ class TaskController final : private ContainerOwner {
   ImageNeed image_need() const override;
   Result<std::vector<SecretFile>> secret_files() const override;
   Status save_container() override;
+  void complete_row(Container& row) const override { row.is_attended_task = needs_attendance(); }
+  std::optional<FormerLog> former_log() const override;
 
   asio::awaitable<void> step();
   asio::awaitable<void> prepare_step();
@@ -100,7 +102,8 @@ class TaskController final : private ContainerOwner {
   asio::awaitable<Status> await_cluster_volumes();
   bool has_lost_a_volume() const;
   // Whether this task must postpone its setup because the task that it replaces may still need the
-  // same resource: a fixed IP address, or a volume that may be limited to one node at a time. True
+  // same resource: a fixed IP address, a volume that may be limited to one node at a time, or a
+  // folder that this task may edit. True
   // only while the desired state is READY. Such a task reports READY as soon as it has its image,
   // and does the rest of its setup when told to run. So does a sidecar, whose owner may be replaced
   // meanwhile.
@@ -113,6 +116,16 @@ class TaskController final : private ContainerOwner {
   void note_log_problem();
   asio::awaitable<Status> drain_and_stop();
   asio::awaitable<Status> erase_once();
+
+  // Whether the task runs only while a client waits for its exit (model::kAttendedLabel).
+  bool needs_attendance() const;
+  asio::awaitable<Status> await_attendance();
+
+  // folders.cpp defines the following.
+  // Whether the task has an observed folder that isn't known to be written.
+  bool observes_folders() const;
+  // Brings TaskStatus::unwritten_folders up to date, without a report. Returns whether it has changed.
+  asio::awaitable<bool> look_at_folders();
 
   // listening.cpp defines the following.
   // Waits until the task listens on its published ports. Returns a warning if it listens on none of
@@ -175,6 +188,9 @@ class TaskController final : private ContainerOwner {
   bool reload_due_ = true;
   Backoff delay_{node_.options.retry_first, node_.options.retry_max};
   base::MonoTime next_probe_report_;
+  base::MonoTime next_look_;  // at its folders
+  std::set<std::string> written_folders_;
+  std::map<std::string, std::string> folder_stamps_;  // by volume; from the last look
 };
 
 }  // namespace skep::agent

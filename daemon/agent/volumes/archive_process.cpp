@@ -133,10 +133,20 @@ asio::awaitable<Status> ArchiveProcess::stage_piece(std::string piece) {
   co_return Status();
 }
 
-asio::awaitable<Status> ArchiveProcess::commit() {
-  SKEP_CO_TRY(co_await send(archiver::Kind::commit, ""));
+asio::awaitable<Status> ArchiveProcess::commit(std::string payload) {
+  SKEP_CO_TRY(co_await send(archiver::Kind::commit, std::move(payload)));
   SKEP_CO_TRY(co_await wait_for(archiver::Kind::done, kFlushMax));
   co_return Status();
+}
+
+asio::awaitable<Result<ArchiverReply>> ask_archiver(std::vector<std::string> arguments,
+                                                    archiver::Kind reply) {
+  ArchiveProcess process(co_await asio::this_coro::executor);
+  SKEP_CO_TRY(process.start(std::move(arguments)));
+  const Result<archiver::Head> head = co_await process.wait_for(reply, ArchiveProcess::kStepMax);
+  co_await process.end();
+  SKEP_CO_TRY(head);
+  co_return ArchiverReply{*head, process.payload()};
 }
 
 }  // namespace skep::agent

@@ -44,7 +44,8 @@ class ArchiveProcess {
   asio::awaitable<Status> stage(const drivers::Source& source);
   // Like stage(), for a caller that has the archive piece by piece. An empty piece ends it.
   asio::awaitable<Status> stage_piece(std::string piece);
-  asio::awaitable<Status> commit();
+  // `payload` is as the action asks for (lib/archive/protocol.hpp).
+  asio::awaitable<Status> commit(std::string payload = {});
   // Reads skep-archive's messages until one has this `kind`. `limit` is the timeout for each read.
   asio::awaitable<Result<archiver::Head>> wait_for(archiver::Kind kind, std::chrono::minutes limit);
   // Kills the process if it still runs, and waits a few seconds at most for its exit.
@@ -66,5 +67,14 @@ class ArchiveProcess {
   archiver::Head head_;
   std::string payload_;
 };
+
+// The reply of skep-archive to an action that takes no input.
+struct ArchiverReply {
+  archiver::Head head;
+  std::string payload;
+};
+// Runs skep-archive with `arguments`, and returns its message of the kind `reply`.
+asio::awaitable<Result<ArchiverReply>> ask_archiver(std::vector<std::string> arguments,
+                                                    archiver::Kind reply);
 
 }  // namespace skep::agent

@@ -66,7 +66,7 @@ struct VolumeCopy {
   // replace an old copy that an earlier move left on this node. The destination volume gets the
   // labels in `volume.labels`, and its options must equal `volume.options`.
   bool is_move = false;
-  std::string filled_from;  // if not empty, the volume's label kStackFilledLabel after the restore
+  std::string upload;  // if not empty, the files are marked as the upload with this id
 };
 
 // What a capture has found at a name.
@@ -113,6 +113,9 @@ class VolumeCopies {
   // Sets or clears the label that marks a volume as the old copy that `volume move` left behind.
   // Errors: not_found; conflict if `spare` is true and the volume is in use.
   virtual boost::asio::awaitable<Status> set_spare(std::string volume, bool spare) = 0;
+  // Why the files of a project's folder have become its program's, so that no edit arrives; empty if
+  // they haven't. Errors: not_found; those of the storage.
+  virtual boost::asio::awaitable<Result<std::string>> why_taken(std::string volume) = 0;
 };
 
 }  // namespace skep::agent

@@ -19,6 +19,17 @@ namespace skep::docker_json {
 SKEP_NAMES(agent::RestartRule, Case::exact, {E::no, "no"}, {E::on_failure, "on-failure"},
            {E::unless_stopped, "unless-stopped"}, {E::always, "always"});
 
+// What `docker run --gpus` sends, and `--device` for a CDI name. Its Capabilities aren't needed:
+// a CDI device brings all of its libraries.
+struct DeviceRequest {
+  std::string driver;
+  int64_t count = 0;
+  std::vector<std::string> ids;
+};
+
+SKEP_TABLE(DeviceRequest) = {
+    {"Driver", SKEP_AT(driver)}, {"Count", SKEP_AT(count)}, {"DeviceIDs", SKEP_AT(ids)}};
+
 SKEP_TABLE(model::Device) = {{"PathOnHost", SKEP_AT(source)},
                              {"PathInContainer", SKEP_AT(target)},
                              {"CgroupPermissions", SKEP_AT(permissions)}};
@@ -36,6 +47,7 @@ constexpr std::string_view kSharedNetwork = "container:";
 struct AskedContainer : agent::StandaloneRequest {
   model::DnsConfig dns;
   model::LogDriver logs;
+  std::vector<DeviceRequest> device_requests;
   TextList binds, extra_hosts, links, security;
   std::map<std::string, std::string> tmpfs;
   std::string network, pid_mode, cpuset;
@@ -172,6 +184,7 @@ const Rows<AskedContainer> kAskedHostRows = {
     {"CapDrop", SKEP_AT(spec.task.container.capability_drop)},
     {"ConsoleSize", SKEP_AT(console_size)},
     {"Devices", SKEP_AT(spec.task.container.devices)},
+    {"DeviceRequests", SKEP_AT(device_requests)},
     {"Dns", SKEP_AT(dns.nameservers)},
     {"DnsOptions", SKEP_AT(dns.options)},
     {"DnsSearch", SKEP_AT(dns.search)},
@@ -491,6 +504,10 @@ Status apply_rest(AskedContainer& asked) {
   for (model::Device& device : container.devices) {
     if (device.target.empty()) device.target = device.source;
     if (device.permissions.empty()) device.permissions = "rwm";
+  }
+  for (const DeviceRequest& one : asked.device_requests) {
+    SKEP_TRY_ASSIGN(const TextList names, model::cdi_names(one.driver, one.count, one.ids));
+    for (const std::string& name : names) container.devices.push_back({.source = name});
   }
   for (std::string& port : asked.spec.exposed_ports) {
     if (port.find('/') == port.npos) port += "/tcp";

@@ -125,6 +125,7 @@ SKEP_TABLE(TaskView) = {
     {"NodeID", SKEP_AT(task.node), Show::if_not_empty},
     {"Status", &kTaskStatusRows},
     {"DesiredState", SKEP_AT(task.desired)},
+    {"FirstFailure", SKEP_AT(task.is_first_failure), Show::if_not_empty},
     {"NetworksAttachments", &print_attachments, Show::if_not_empty},
     {"GenericResources", SKEP_AT(task.generic_resources), Show::if_not_empty},
     {"JobIteration", &print_job_iteration, Show::if_not_null},

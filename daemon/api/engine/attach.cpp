@@ -21,8 +21,7 @@ Result<StreamRules> attach_rules(const Request& request, const agent::Container&
   rules.out = request.query_flag("stdout");
   rules.err = request.query_flag("stderr");
   rules.input = request.query_flag("stdin") && container.spec.stdin_open;
-  rules.closes_input =
-      container.standalone && container.standalone->spec.stdin_once && !container.spec.tty;
+  rules.closes_input = container.has_input_once();
   SKEP_TRY_ASSIGN(const DetachKeys keys, DetachKeys::parse(request.query_value("detachKeys")));
   if (container.spec.tty) rules.keys = keys;
   return rules;

@@ -7,6 +7,7 @@
 #include <cstdlib>
 #include <nlohmann/json.hpp>
 
+#include "core/model/stack.hpp"
 #include "core/rules/roles.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/filters.hpp"
@@ -41,6 +42,9 @@ bool in_port_range(const std::string& port, const std::string& range) {
 // Whether the container passes `filters`. `named` is the filter `name`, compiled by the caller.
 bool listed(const Filters& filters, const std::function<bool(std::string_view)>& named,
             const agent::Container& container) {
+  const auto is_named = [&](const std::string& name) {
+    return !name.empty() && (named("/" + name) || named(name));
+  };
   const auto is_ancestor = [&](const std::string& wanted) { return same_image(container, wanted); };
   const auto exited_with = [&](const std::string& wanted) {
     return container.state == agent::ContainerState::exited &&
@@ -68,7 +72,8 @@ bool listed(const Filters& filters, const std::function<bool(std::string_view)>&
   };
   return filters.allows_prefix("id", container.id) &&
          // A name matches with or without the leading slash that Docker shows.
-         (named("/" + container.name) || named(container.name)) &&
+         (is_named(container.name) ||
+          is_named(model::label_value(container.labels, model::kContainerNameLabel))) &&
          filters.allows_label("label", container.labels) &&
          filters.allows_equal("status", container_state(container)) &&
          filters.allows_equal("health", container_health(container)) &&

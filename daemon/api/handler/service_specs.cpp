@@ -13,6 +13,7 @@
 #include "core/rules/image_reference.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/log_drivers.hpp"
+#include "core/rules/project_folders.hpp"
 #include "core/rules/roles.hpp"
 #include "core/rules/service_warnings.hpp"
 #include "core/scheduler/groups.hpp"

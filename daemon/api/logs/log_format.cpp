@@ -39,6 +39,9 @@ Result<agent::LogQuery> parse_log_query(const Request& request, model::WallTime 
   query.tail = model::parse_number<uint64_t>(request.query_value("tail"));
   SKEP_TRY_ASSIGN(query.since, time_query(request, "since", now));
   SKEP_TRY_ASSIGN(query.until, time_query(request, "until", now));
+  query.former = request.query_flag("former");
+  query.grep = model::lower_case(request.query_value("grep"));
+  if (query.grep.size() > 256) return fail(ErrorKind::invalid, "query grep: at most 256 bytes");
   return query;
 }
 
@@ -48,6 +51,8 @@ std::string log_query_text(const agent::LogQuery& query) {
   if (query.tail) text += "&tail=" + std::to_string(*query.tail);
   if (query.since) text += "&since=" + model::time_text(query.since);
   if (query.until) text += "&until=" + model::time_text(query.until);
+  if (query.former) text += "&former=1";
+  if (!query.grep.empty()) text += "&grep=" + detail_escaped(query.grep);
   return text;
 }
 

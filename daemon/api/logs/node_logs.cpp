@@ -2,6 +2,9 @@
 // node. It also takes Docker's log parameters. The response has the lines of the service's
 // containers on this node, merged by time, in the binary format of task_line.hpp.
 //
+// With `former`, it also has the logs that this node keeps of tasks whose containers are gone. With
+// `grep`, it has only the lines with that text.
+//
 // With `follow`, containers that appear later are included from their first line. The stream ends
 // once all containers have exited; the manager asks again when the node gets another task.
 // SPDX-License-Identifier: Apache-2.0
@@ -9,6 +12,7 @@
 #include <set>
 #include <utility>
 
+#include "core/base/text.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/logs/log_format.hpp"
 #include "daemon/api/logs/log_merge.hpp"
@@ -20,21 +24,41 @@ namespace {
 // A container's last line may be logged up to this long after its exit.
 constexpr std::chrono::seconds kLoggerLagMax{10};
 
-asio::awaitable<Status> read_task_lines(agent::Containers& containers, ContainerRow container,
-                                        model::TaskId task, agent::LogQuery query,
-                                        LogMerge::Queue& queue) {
-  SKEP_CO_TRY(check_keeps_logs(*container));
-  query.caught_up = [&queue] { queue.go_live(); };
-  const auto sink = [&queue, task](const agent::LogLine& read) -> asio::awaitable<bool> {
+// Returns a sink that passes a task's lines to `queue`, if they have the text `grep`.
+auto line_sink(LogMerge::Queue& queue, model::TaskId task, std::string grep, model::Labels more) {
+  return [&queue, task, grep, more](const agent::LogLine& read) -> asio::awaitable<bool> {
+    if (!grep.empty() && model::lower_case(read.text).find(grep) == std::string::npos)
+      co_return true;
     TaskLine line;
     line.kind = read.is_stderr ? TaskLine::Kind::err : TaskLine::Kind::out;
     line.time = std::max(read.time, model::WallTime());
     line.task = task;
     line.text = read.text;
     line.details = log_details(read.attrs);
+    if (!more.empty()) model::append_item(line.details, ",", log_details(more));
     co_await queue.push(std::move(line));
     co_return true;
   };
+}
+
+// Reads the former logs of one slot in turn. Their tasks ran one after another, and may be thousands.
+asio::awaitable<Status> read_former_lines(agent::Containers& containers,
+                                          std::vector<agent::FormerLog> logs, agent::LogQuery query,
+                                          LogMerge::Queue& queue) {
+  for (const agent::FormerLog& log : logs) {
+    const model::Labels slot = {{"skep.slot", std::to_string(log.slot)}};
+    const auto sink = line_sink(queue, log.task, query.grep, slot);
+    SKEP_CO_TRY(co_await containers.read_former(log, query, sink));
+  }
+  co_return Status();
+}
+
+asio::awaitable<Status> read_task_lines(agent::Containers& containers, ContainerRow container,
+                                        model::TaskId task, agent::LogQuery query,
+                                        LogMerge::Queue& queue) {
+  SKEP_CO_TRY(check_keeps_logs(*container));
+  query.caught_up = [&queue] { queue.go_live(); };
+  const auto sink = line_sink(queue, task, query.grep, {});
   const Status outcome = co_await containers.logs(container->id, std::move(query), sink);
   // A container that was removed meanwhile has no log any more, which is no error.
   if (outcome || outcome.error().kind == ErrorKind::not_found) co_return Status();
@@ -43,15 +67,28 @@ asio::awaitable<Status> read_task_lines(agent::Containers& containers, Container
 
 class NodeLogFeed final : public LogFeed {
  public:
-  NodeLogFeed(Context& context, const Request& request, agent::LogQuery query)
+  NodeLogFeed(Context& context, const Request& request, agent::LogQuery query,
+              std::vector<agent::FormerLog> former)
       : containers_(context.containers),
         service_(request.query_value("service")),
         task_(request.query_value("task")),
         query_(std::move(query)),
-        asked_at_(context.options.now()) {}
+        asked_at_(context.options.now()) {
+    for (agent::FormerLog& log : former) {
+      if (log.written_at + kLoggerLagMax >= query_.since &&
+          (task_.empty() || log.task.str() == task_))
+        former_[log.slot].push_back(std::move(log));
+    }
+  }
 
   asio::awaitable<bool> add_sources(LogMerge& merge) override {
     if (std::exchange(begun_, true) && !query_.follow) co_return false;
+    for (const auto& entry : std::exchange(former_, {})) {
+      merge.add(entry.second.front().task, model::NodeId(),
+                [this, logs = entry.second, query = query_](LogMerge::Queue& queue) {
+                  return read_former_lines(containers_, logs, query, queue);
+                });
+    }
     std::set<std::string> present;
     for (const ContainerRow& container : containers_.list()) {
       if (task_label(*container, "service.id") != service_) continue;
@@ -89,15 +126,19 @@ class NodeLogFeed final : public LogFeed {
   agent::LogQuery query_;  // for the next container
   const model::WallTime asked_at_;
   bool begun_ = false;
-  std::set<std::string> known_;  // ids of containers
+  std::set<std::string> known_;                               // ids of containers
+  std::map<uint64_t, std::vector<agent::FormerLog>> former_;  // by slot, until they are added
 };
 
 Answer send_node_logs(Context& context, const Request& request, Exchange& exchange) {
   SKEP_CO_TRY_ASSIGN(agent::LogQuery query, parse_log_query(request, context.options.now()));
-  if (!model::ServiceId::parse(request.query_value("service"))) {
-    co_return fail(ErrorKind::invalid, "query service: not the id of a service");
+  const auto service = model::ServiceId::parse(request.query_value("service"));
+  if (!service) co_return fail(ErrorKind::invalid, "query service: not the id of a service");
+  std::vector<agent::FormerLog> former;
+  if (query.former) {
+    SKEP_CO_TRY_ASSIGN(former, co_await context.containers.former_logs(*service));
   }
-  NodeLogFeed feed(context, request, std::move(query));
+  NodeLogFeed feed(context, request, std::move(query), std::move(former));
   const bool begun = co_await exchange.begin_stream(200, "application/octet-stream");
   if (begun) co_await LogMerge::send(feed, exchange);
   co_return Response::sent();

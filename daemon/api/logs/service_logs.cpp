@@ -40,7 +40,8 @@ constexpr size_t kLogProblemsBytesMax = 4 << 10;      // of the error that lists
 
 struct LogSubject {
   model::ServiceId service;
-  model::TaskId task;  // none: all of its tasks
+  model::TaskId task;   // none: all of its tasks
+  bool former = false;  // also those that have left its history
 };
 
 // A summary of the requested tasks on one node, counting only those that may have written a log.
@@ -48,6 +49,7 @@ struct LoggingTasks {
   model::TaskId any;
   uint64_t checksum = 0;  // of the tasks' ids
   bool some_run = false;
+  bool has_former = false;  // the node keeps logs of tasks that the store no longer has
 };
 
 struct LogSurvey {
@@ -56,7 +58,7 @@ struct LogSurvey {
 };
 
 // Finds the nodes that may have logs of `subject`. Takes time linear in the service's tasks.
-LogSurvey survey_logs(const store::View& store, const LogSubject& subject) {
+LogSurvey survey_logs(const store::View& store, const LogSubject& subject, model::WallTime now) {
   LogSurvey survey;
   const auto visit = [&survey](const store::Row<model::Task>& task) {
     if (!task->status.container || (task->status.container->pid == 0 && !task->ended())) return;
@@ -67,7 +69,13 @@ LogSurvey survey_logs(const store::View& store, const LogSubject& subject) {
   };
   if (!subject.task) {
     store.each_task_of_service(subject.service, visit);
-    survey.is_over = !store.service(subject.service);
+    const store::Row<model::Service> service = store.service(subject.service);
+    survey.is_over = !service;
+    for (size_t i = 0; service && subject.former && i < service->log_nodes.size(); ++i) {
+      const model::LogNode& one = service->log_nodes[i];
+      const store::Row<model::Node> node = store.node(one.node);
+      if (node && !node->has_left() && now < one.until) survey.nodes[one.node].has_former = true;
+    }
   } else if (const store::Row<model::Task> only = store.task(subject.task)) {
     visit(only);
     survey.is_over = only->ended() || !only->wanted();
@@ -152,8 +160,8 @@ asio::awaitable<Status> ServiceLogFeed::survey() {
   LargeRead read = co_await LargeRead::begin(context_);
   SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
   LogSurvey found;
-  const auto look = [&] {
-    found = survey_logs(*store, subject_);
+  const auto look = [&, now = context_.options.now()] {
+    found = survey_logs(*store, subject_, now);
     return Status();
   };
   SKEP_CO_TRY(co_await read.run(look));
@@ -247,6 +255,7 @@ asio::awaitable<Status> ServiceLogFeed::receive(model::NodeId node, LogMerge::Qu
     progress.query.since = std::max(progress.query.since, line.time + model::Nanoseconds(1));
     if (line.kind == TaskLine::Kind::history_end) {
       progress.query.tail.reset();
+      progress.query.former = false;
       progress.is_named = false;
       is_live = true;
       queue.go_live();
@@ -259,11 +268,14 @@ asio::awaitable<Status> ServiceLogFeed::receive(model::NodeId node, LogMerge::Qu
 // Whether to send the client a log line that a node has supplied. The line's task must belong to
 // that node and to the requested service. If this manager doesn't know the task, the line is
 // dropped, because Docker's CLI fails on a line whose task it can't inspect. Live output is an
-// exception: its task may be so new that this manager hasn't heard of it yet.
+// exception: its task may be so new that this manager hasn't heard of it yet. So are the former tasks
+// that skep's own clients ask for, from a node that has had some.
 bool ServiceLogFeed::may_show(const TaskLine& line, bool is_live) const {
   const store::View* store = context_.control.store();
   const store::Row<model::Task> task = store ? store->task(line.task) : nullptr;
-  return task ? task->node == line.node && task->service == subject_.service : is_live || !store;
+  if (task) return task->node == line.node && task->service == subject_.service;
+  const auto asked = survey_.nodes.find(line.node);
+  return is_live || !store || (asked != survey_.nodes.end() && asked->second.has_former);
 }
 
 void ServiceLogFeed::note_problem(const std::string& text) {
@@ -317,7 +329,7 @@ Answer send_service_logs(Context& context, const Request& request, Exchange& exc
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   SKEP_CO_TRY_ASSIGN(const store::Row<model::Service> service,
                      find_service(*store, request.parameter("id")));
-  const LogSubject subject{service->id, model::TaskId()};
+  const LogSubject subject{service->id, model::TaskId(), request.query_flag("former")};
   co_return co_await send_cluster_logs(context, request, exchange, subject,
                                        store->spec_of(*service));
 }

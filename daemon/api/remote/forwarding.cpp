@@ -8,6 +8,7 @@
 #include <tuple>
 
 #include "core/base/text.hpp"
+#include "core/model/stack.hpp"
 #include "core/rules/image_reference.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/api/docker_json/same_word.hpp"
@@ -93,28 +94,64 @@ Result<std::string> with_confirmed_ids(const store::View& store, const std::stri
   return answer.dump();
 }
 
+// Of a slot's tasks that have had a container, the one that runs, or else the newest.
+store::Row<model::Task> best_in_slot(const store::View& store, model::ServiceId service,
+                                     model::Slot slot) {
+  store::Row<model::Task> best;
+  const auto rank = [](const model::Task& task) {
+    const bool runs = task.status.state == model::TaskState::running;
+    return std::tuple(runs && task.wanted(), runs || task.ended(), task.meta.created_at);
+  };
+  store.each_task_of_slot(service, slot, [&](const store::Row<model::Task>& task) {
+    if (task->status.container && (!best || rank(*task) > rank(*best))) best = task;
+  });
+  return best;
+}
+
+// Finds the task of a service with one replica, by the service's name or its `container_name`. Null
+// if no service has that name. Scans all services.
+Result<store::Row<model::Task>> task_of_service(const store::View& store, const std::string& name) {
+  std::vector<store::Row<model::Service>> found;
+  store.each_service([&](const store::Row<model::Service>& one) {
+    const model::Labels& labels = store.spec_of(*one)->task.container.labels;
+    if (one->name == name || model::label_value(labels, model::kContainerNameLabel) == name)
+      found.push_back(one);
+  });
+  if (found.empty() || name.empty()) return nullptr;
+  if (found.size() > 1)
+    return fail(ErrorKind::invalid, name + " is a name of both " + found[0]->name + " and " +
+                                        found[1]->name + "; name a replica, as in " +
+                                        found[0]->name + ".1");
+  store::Row<model::Task> only;
+  for (std::optional<model::Slot> slot; (slot = store.next_slot(found[0]->id, slot));) {
+    const store::Row<model::Task> task = best_in_slot(store, found[0]->id, *slot);
+    if (!task || task->desired == model::TaskState::remove) continue;
+    if (only && only->wanted() && task->wanted())
+      return fail(ErrorKind::invalid, "service " + found[0]->name +
+                                          " has several tasks; name one, as in " + found[0]->name +
+                                          "." + only->slot.str());
+    if (!only || !only->wanted()) only = task;
+  }
+  if (only) return only;
+  return fail(ErrorKind::not_found,
+              "No such container: " + name +
+                  "; that service has none now, see `skep service ps` and `skep service logs`");
+}
+
 // Finds the task for "web.2", or for a global service "agent.NODE" with a node's id or name.
 Result<store::Row<model::Task>> task_in_slot(const store::View& store, std::string_view reference) {
-  store::Row<model::Task> best;
   const auto [service, word] = split_slot_name(store, reference);
-  if (!service) return best;
+  if (!service) return nullptr;
   model::Slot slot;
   if (const auto number = model::parse_number<decltype(slot.number)>(word)) {
     slot.number = *number;
   } else {
     const Result<store::Row<model::Node>> node = find_node(store, word);
-    if (!node && node.error().kind == ErrorKind::not_found) return best;
+    if (!node && node.error().kind == ErrorKind::not_found) return nullptr;
     if (!node) return fail(node.error());
     slot = model::Slot((*node)->id);
   }
-  const auto rank = [](const model::Task& task) {
-    const bool runs = task.status.state == model::TaskState::running;
-    return std::tuple(runs && task.wanted(), runs || task.ended(), task.meta.created_at);
-  };
-  store.each_task_of_slot(service->id, slot, [&](const store::Row<model::Task>& task) {
-    if (task->status.container && (!best || rank(*task) > rank(*best))) best = task;
-  });
-  return best;
+  return best_in_slot(store, service->id, slot);
 }
 
 // Replaces NAME with `id` in `path`, which is "/containers/NAME" or "/containers/NAME/...".
@@ -147,8 +184,23 @@ Answer inspect_with_task(Context& context, const Request& request, store::Row<mo
   co_return Response::json(body->substr(0, body->rfind('}')) + "," + fields.dump().substr(1));
 }
 
+enum class ByService : uint8_t { no, yes };
+
+// Whether a service's name stands for its task in this request. `docker inspect web` tries the
+// containers first, and must go on to find the service. Nor should `docker rm web` mean a task.
+ByService by_service(const store::View& store, const Route& route, const Request& request) {
+  const store::Row<model::Service> service = store.service_by_name(request.parameter("id"));
+  if (!service || request.query_flag("service") ||
+      model::label_value(store.spec_of(*service)->task.container.labels,
+                         model::kContainerNameLabel) == service->name)
+    return ByService::yes;
+  return route.pattern.ends_with("/json") || request.method == "DELETE" ? ByService::no
+                                                                        : ByService::yes;
+}
+
 asio::awaitable<Result<store::Row<model::Task>>> locate_container(Context& context,
-                                                                  const std::string& reference) {
+                                                                  const std::string& reference,
+                                                                  ByService names) {
   // Try to catch up with the leader. If that fails, search this manager's possibly stale store.
   if (context.control.leader()) std::ignore = co_await context.control.fresh();
   LargeRead read = co_await LargeRead::begin(context);
@@ -156,6 +208,9 @@ asio::awaitable<Result<store::Row<model::Task>>> locate_container(Context& conte
   store::Row<model::Task> task;
   const auto search = [&]() -> Status {
     SKEP_TRY_ASSIGN(task, find_container_task(*store, reference));
+    if (task || names == ByService::no) return {};
+    SKEP_TRY_ASSIGN(task,
+                    task_of_service(*store, reference.substr(reference.starts_with('/') ? 1 : 0)));
     return {};
   };
   SKEP_CO_TRY(co_await read.run(search));
@@ -166,10 +221,13 @@ asio::awaitable<Result<store::Row<model::Task>>> locate_container(Context& conte
 // role could name a container "web.1", and another user's `docker exec web.1` would run in that
 // container instead of in replica 1 of the service web.
 asio::awaitable<Status> check_no_task_has_name(Context& context, const store::View& rows,
-                                               const agent::Container& standalone) {
+                                               const agent::Container& standalone,
+                                               ByService names) {
   store::Row<model::Task> task;
-  if (may_be_container_id(standalone.name)) {  // only this search reads all tasks
-    SKEP_CO_TRY_ASSIGN(task, co_await locate_container(context, standalone.name));
+  if (names == ByService::yes || may_be_container_id(standalone.name)) {  // these searches are long
+    const auto found = co_await locate_container(context, standalone.name, names);
+    if (!found && found.error().kind != ErrorKind::not_found) co_return fail(found.error());
+    task = found.value_or(nullptr);
   } else {
     SKEP_CO_TRY_ASSIGN(task, find_container_task(rows, standalone.name));
   }
@@ -177,6 +235,14 @@ asio::awaitable<Status> check_no_task_has_name(Context& context, const store::Vi
   co_return fail(ErrorKind::invalid,
                  standalone.name + " is ambiguous: use " + standalone.id.substr(0, 12) +
                      " for the standalone container, or rename it to reach the task");
+}
+
+// A node that leaves ends the tunnel through which its answer would come. It tells the leader first.
+asio::awaitable<bool> has_left(Context& context, model::NodeId id) {
+  const Status fresh = co_await context.control.fresh();
+  const store::View* store = context.control.store();
+  const store::Row<model::Node> node = fresh && store ? store->node(id) : nullptr;
+  co_return node && node->has_left();
 }
 
 }  // namespace
@@ -239,12 +305,21 @@ asio::awaitable<Result<std::optional<Response>>> forward_request(const Route& ro
   } else if (rows && route.pattern.starts_with("/containers/{id}")) {
     const std::string& reference = request.parameter("id");
     const auto local = context.containers.find(reference);
+    const bool enters = route.pattern.ends_with("/exec") || route.pattern.ends_with("/archive");
     if (local && (*local)->standalone && !(*local)->id.starts_with(reference)) {
-      SKEP_CO_TRY(co_await check_no_task_has_name(context, *rows, **local));
+      SKEP_CO_TRY(co_await check_no_task_has_name(context, *rows, **local,
+                                                  enters ? ByService::yes : ByService::no));
     }
-    if (local || local.error().kind != ErrorKind::not_found) co_return answer;
-    SKEP_CO_TRY_ASSIGN(const store::Row<model::Task> task,
-                       co_await locate_container(context, reference));
+    // A `container_name` on this node must not hide a task of that name on another.
+    const bool is_found =
+        local ? (*local)->standalone || (*local)->id.starts_with(reference) ||
+                    ("/" + (*local)->name)
+                        .ends_with(reference.starts_with('/') ? reference : "/" + reference)
+              : local.error().kind != ErrorKind::not_found;
+    if (is_found) co_return answer;
+    SKEP_CO_TRY_ASSIGN(
+        const store::Row<model::Task> task,
+        co_await locate_container(context, reference, by_service(*rows, route, request)));
     if (!task) co_return answer;
     const std::string id = agent::container_id_of(task->id);
     node = task->node;
@@ -262,7 +337,11 @@ asio::awaitable<Result<std::optional<Response>>> forward_request(const Route& ro
   } else {
     co_return answer;
   }
-  SKEP_CO_TRY_ASSIGN(answer, co_await relay_to_node(context, request, node, path, exchange, check));
+  Result<Response> relayed = co_await relay_to_node(context, request, node, path, exchange, check);
+  if (!relayed && route.pattern == "/swarm/leave") {
+    if (co_await has_left(context, node)) relayed = Response::empty(200);
+  }
+  SKEP_CO_TRY_ASSIGN(answer, std::move(relayed));
   co_return answer;
 }
 

@@ -7,6 +7,8 @@
 #include <nlohmann/json.hpp>
 
 #include "compose/translate.hpp"
+#include "core/model/stack.hpp"
+#include "core/store/tags.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/json_text.hpp"
 #include "sdk/os/json.hpp"
@@ -36,7 +38,7 @@ Result<compose::LoadOptions> parse_compose_request(const std::string& body) {
   return options;
 }
 
-Result<std::string> translate_compose_request(const std::string& body) {
+Result<std::string> translate_compose_request(const store::View& store, const std::string& body) {
   SKEP_TRY_ASSIGN(const compose::LoadOptions options, parse_compose_request(body));
   const compose::NoDisk disk;
   SKEP_TRY_ASSIGN(const compose::Project project, compose::load(options, disk));
@@ -45,19 +47,27 @@ Result<std::string> translate_compose_request(const std::string& body) {
       return build.at.refuse(
           "a build needs your machine; run `skep stack deploy` in the file's folder");
   }
-  SKEP_TRY_ASSIGN(const compose::Translation translation, compose::translate(project, disk));
+  std::set<std::string> for_one_machine;
+  for (const auto& service : store.tagged<model::Service>(store::stack_tag(project.name))) {
+    if (model::label_value(store.spec_of(*service)->labels, model::kWrittenForLabel) == "machine")
+      for_one_machine.insert(service->name);
+  }
+  SKEP_TRY_ASSIGN(const compose::Translation translation,
+                  compose::translate(project, disk, for_one_machine));
   nlohmann::json json;
   json["Name"] = project.name;
   json["Deploy"] = parse_json(translation.deploy);
   json["Notes"] = translation.notes;
+  for (const std::string& detail : translation.details) json["Notes"] += detail;
   return json_text(json);
 }
 
 Answer translate_compose(Context& context, const Request& request, Exchange&) {
   LargeRead read = co_await LargeRead::begin(context);
+  SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
   std::string answer;
   const auto work = [&]() -> Status {
-    SKEP_TRY_ASSIGN(answer, translate_compose_request(request.body));
+    SKEP_TRY_ASSIGN(answer, translate_compose_request(*store, request.body));
     return {};
   };
   SKEP_CO_TRY(co_await read.run(work));

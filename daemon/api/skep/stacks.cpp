@@ -1,4 +1,4 @@
-// skep's own endpoints for stacks: deploy, rollback and history (docs/reference/api.md#stacks).
+// skep's own endpoints for stacks: deploy, rollback, stop, start and history (docs/reference/api.md#stacks).
 //
 // A deploy or rollback is first parsed and tried as a dry run (a *preview*) on a worker thread. It
 // is sent to the leader only if the dry run succeeds and changes something.
@@ -14,6 +14,7 @@
 #include "core/rules/image_reference.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/platforms.hpp"
+#include "core/rules/project_folders.hpp"
 #include "core/rules/roles.hpp"
 #include "core/rules/system_objects.hpp"
 #include "core/scheduler/groups.hpp"
@@ -152,7 +153,8 @@ Status settle_in_stack(const store::View& store, const docker_json::StackDeploy&
   if (before) SKEP_TRY(check_left_data(before->task.container, spec.task.container, own));
   if (before && before->mode.index() != spec.mode.index()) before = nullptr;
   if (before) spec.task.force_update = before->task.force_update;
-  if (before && deploy.keeps_replicas.contains(spec.name)) spec.mode = before->mode;
+  if (before && deploy.keeps_replicas.contains(spec.name))
+    spec.mode = requests::as_started(*before).mode;
   SKEP_TRY(settle_spec(spec, before, store, own));
   if (before && before->task == spec.task && docker_json::spec_differences(*before, spec).empty()) {
     spec = *before;
@@ -215,6 +217,8 @@ Result<StackPreview> preview_change(const store::View& store, const model::Princ
   json["Before"] = after.newest() - (switches ? 1 : 0);
   json["Base"] = std::to_string(change.base);
   json["Warnings"] = warnings;
+  json["KnownNotes"] =
+      before.revisions.empty() ? std::vector<std::string>() : before.revisions.back()->notes;
   return StackPreview{std::move(change), json_text(json), !draft.empty()};
 }
 
@@ -410,6 +414,16 @@ Answer roll_back_stack(Context& context, const Request& request, Exchange&) {
   co_return co_await switch_stack(context, request, plan);
 }
 
+template <requests::StackState Wanted>
+Answer set_stack_state(Context& context, const Request& request, Exchange&) {
+  const PlanStack plan = [&](const store::View& store) -> Result<StackPreview> {
+    SKEP_TRY_ASSIGN(model::StackChange change,
+                    requests::plan_state(store, request.parameter("name"), Wanted));
+    return preview_change(store, request.principal, std::move(change), {});
+  };
+  co_return co_await switch_stack(context, request, plan);
+}
+
 std::string revision_json(const store::Row<model::StackRevision>& revision) {
   nlohmann::json json;
   json["Revision"] = revision->number;
@@ -434,6 +448,10 @@ const Routes kStackRoutes = {
     {"POST", "/skep/v1/stacks/{name}/deploy", &deploy_stack, Role::deploy, Fresh::required,
      kDeployBytesMax},
     {"POST", "/skep/v1/stacks/{name}/rollback", &roll_back_stack, Role::deploy, Fresh::required},
+    {"POST", "/skep/v1/stacks/{name}/stop", &set_stack_state<requests::StackState::stopped>,
+     Role::deploy, Fresh::required},
+    {"POST", "/skep/v1/stacks/{name}/start", &set_stack_state<requests::StackState::started>,
+     Role::deploy, Fresh::required},
     {"GET", "/skep/v1/stacks/{name}/history", &list_route<select_revisions>, Role::read,
      Fresh::required},
 };

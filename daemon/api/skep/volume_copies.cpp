@@ -87,7 +87,7 @@ Answer write_volume(Context& context, const Request& request, Exchange& exchange
   SKEP_CO_TRY_ASSIGN(const std::optional<int64_t> files, request.query_number("files"));
   copy.needs = {static_cast<uint64_t>(bytes.value_or(0)), static_cast<uint64_t>(files.value_or(0))};
   copy.replace = request.query_flag("replace");
-  copy.filled_from = request.query_value("filled-from");
+  copy.upload = request.query_value("upload");
   copy.is_move = !request.query_value("move").empty();
   const std::string_view settings = request.query_value(copy.is_move ? "move" : "like");
   if (!settings.empty()) {
@@ -108,6 +108,12 @@ Answer mark_spare(Context& context, const Request& request, Exchange&) {
   co_return Response::empty(204);
 }
 
+Answer inspect_folder(Context& context, const Request& request, Exchange&) {
+  SKEP_CO_TRY_ASSIGN(const std::string why,
+                     co_await context.copies.why_taken(request.parameter("name")));
+  co_return Response::json(json_text(nlohmann::json{{"TakenBecause", why}}));
+}
+
 }  // namespace
 
 const Routes kVolumeCopyRoutes = {
@@ -116,6 +122,7 @@ const Routes kVolumeCopyRoutes = {
     {"POST", "/skep/v1/volumes/{name}/restore", &write_volume<CopyAction::restore>, Role::admin,
      Fresh::no, kStreamedBody, &record_filled_volume},
     {"POST", "/skep/v1/volumes/{name}/check", &write_volume<CopyAction::check>, Role::admin},
+    {"GET", "/skep/v1/volumes/{name}/folder", &inspect_folder, Role::deploy},
     {"POST", "/skep/v1/volumes/{name}/spare", &mark_spare, Role::admin},
     {"DELETE", "/skep/v1/volumes/{name}/spare", &mark_spare, Role::admin},
 };

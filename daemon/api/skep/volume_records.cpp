@@ -71,6 +71,7 @@ Result<List> select_records(const store::View& store, const Request& request) {
                            {"Hostname", own ? own->description.hostname : row->hostname},
                            {"State", state},
                            {"Shared", row->shared},
+                           {"Unwritten", row->unwritten},
                            {"Services", nlohmann::json::array()}};
     for (const model::ServiceMount& mount : row->mounts) json["Services"].push_back(mount.service);
     if (row->driver && request.principal.role == Role::admin) {

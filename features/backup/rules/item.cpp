@@ -179,6 +179,17 @@ void add_declared(const store::View& view, Holdings& all, const model::Service& 
   }
 }
 
+// A project's folder that is unwritten needs no backup. But a running program may write to it at any
+// moment, so it is saved if a label asks for that.
+bool may_matter(const store::View& view, const VolumeRecord& row) {
+  const auto is_guarded = [&](const ServiceMount& mount) {
+    return model::guards_data(store::labels_of(view, mount));
+  };
+  return !row.unwritten ||
+         (std::ranges::any_of(row.mounts, is_guarded) && !store::is_silent(view, row.node) &&
+          !store::tasks_using(view, row).empty());
+}
+
 // What the services say comes before the volume's own label. A command there has no task to run in.
 Method method_of(const Item& item) {
   Method method = Method::none;
@@ -221,7 +232,8 @@ std::vector<Holding> holdings(const store::View& view) {
     const auto is_skeps = [](const ServiceMount& one) {
       return model::is_system_name(one.service);
     };
-    if (row->mounts.empty() || !std::ranges::all_of(row->mounts, is_skeps))
+    if ((row->mounts.empty() || !std::ranges::all_of(row->mounts, is_skeps)) &&
+        may_matter(view, *row))
       add_row(view, all, *row);
   });
   view.each_service([&](const store::Row<model::Service>& service) {

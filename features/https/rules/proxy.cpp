@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "core/allocator/ports.hpp"
+#include "core/model/stack.hpp"
 #include "core/requests/requests.hpp"
 #include "core/rules/constraint.hpp"
 #include "core/rules/networks.hpp"
@@ -139,6 +140,27 @@ struct PortChanges {
   int slots_left = 2000;  // for all routes; limits the leader's work and the configuration's size
 };
 
+// Whether the site's virtual IP may lead to tasks that aren't healthy yet (model::kStartupLabel),
+// because it has no healthy one.
+bool lacks_healthy_task(const store::View& view, const model::Service& site) {
+  constexpr int kSlotsMax = 100;  // a larger service has had an outage of another kind
+  if (!model::starts_as_in_compose(view.spec_of(site)->labels)) return false;
+  bool is_checked = false;
+  std::optional<model::Slot> slot;
+  for (int count = 0; (slot = view.next_slot(site.id, slot)); ++count) {
+    for (const store::Row<model::Task>& task : view.tasks_of_slot(site.id, *slot)) {
+      if (count == kSlotsMax || (takes_requests(task) && !task->status.is_unhealthy()))
+        return false;
+      is_checked |= task->status.health_checked;
+    }
+  }
+  return is_checked;
+}
+
+// A port in the proxy's own container on which nothing listens. The proxy holds a request while it
+// retries there, and passes it on as soon as a reload has brought the site's address back.
+constexpr Server kClosedServer{{0x7f000001}, 9};
+
 // Sets the proxy's networks and secrets, and returns the sites for its configuration.
 std::vector<Site> gather_sites(const store::View& view, model::TaskSpec& proxy,
                                PortChanges& port_changes) {
@@ -152,6 +174,7 @@ std::vector<Site> gather_sites(const store::View& view, model::TaskSpec& proxy,
     sites.push_back({route, service.name, view.spec_of(service)->settings.drain_time,
                      virtual_ip.address.address});
     sites.back().tasks = port_changes.tasks_of(view, route, virtual_ip.network);
+    if (lacks_healthy_task(view, service)) sites.back().tasks = {kClosedServer};
     const store::Row<model::Secret> secret = secret_for(view, route.host);
     if (!secret) continue;
     sites.back().certificate = secret->id.str() + ".pem";
@@ -200,6 +223,13 @@ class HttpsProxy final : public planner::Module {
   void on_task(const store::View&, const planner::Change<model::Task>& change) override {
     due_ |= port_changes_.sites.contains(change.row().service) &&
             (takes_requests(change.before) || takes_requests(change.after));
+    const auto health_of = [](const store::Row<model::Task>& task) {
+      const bool is_checked = task && task->status.health_checked;
+      return std::pair(is_checked,
+                       is_checked && takes_requests(task) && !task->status.is_unhealthy());
+    };
+    due_ |= health_of(change.before) != health_of(change.after) &&
+            watched_.contains(change.row().service);
   }
 
   void on_network(const store::View&, const planner::Change<model::Network>& change) override {

@@ -6,7 +6,7 @@ from subprocess import STDOUT
 
 import pytest
 
-import wordpress
+import more_images
 from harness import containing, curl, eventually, needs, node1, node2, node3
 from traffic import OUTSIDE, inside
 
@@ -14,7 +14,7 @@ pytest.importorskip("selenium", reason="Debian's python3-selenium is not install
 from browser import Browser, soon
 
 pytestmark = [pytest.mark.endurance, needs("chromedriver"),
-              pytest.mark.skipif(not wordpress.LAYER.exists(), reason="it needs `python3 tests/support/apps/wordpress.py`")]
+              pytest.mark.skipif(not more_images.LAYER.exists(), reason="it needs `python3 tests/support/apps/more_images.py`")]
 SITE = "https://blog.test"
 PASSWORD = "six-Bees-in-1-straw-hive"
 # The database's first start takes longer than its health check allows.
@@ -36,10 +36,10 @@ volumes: {db: }
 
 
 def deploy(tag):
-    for app in wordpress.APPS:
-        wordpress.push(app, tag, {"/build": tag})
+    for app in ("mariadb", "wordpress"):
+        more_images.push(app, tag, {"/build": tag})
     printed = node1.skep("stack deploy -c - blog", input=BLOG.replace("TAG", tag), stderr=STDOUT, timeout_s=700)
-    assert "db, wordpress: written for one machine" in printed
+    assert "note:" not in printed
     assert [node1.exec(f"blog_{name}.1", "cat /build") for name in ("db", "wordpress")] == [tag, tag]
 
 

@@ -5,86 +5,204 @@ SPDX-License-Identifier: Apache-2.0
 import json
 import os
 import pathlib
+import re
+import shutil
 import signal
 import subprocess
 
 import pytest
 
-from harness import BUSYBOX, DOCKER, FROM_OUTSIDE, SKEP, background, curl, eventually, node1, node2, node3, run
+from harness import DOCKER, FROM_OUTSIDE, SKEP, Matching, background, curl, eventually, node1, node2, node3, run
+from projects import project  # noqa: F401
 
 pytestmark = pytest.mark.endurance
 
 
-class Project:
-    def __init__(self, folder):
-        self.folder, self.services = folder, {}
-        self.name = folder.name.replace("_", "")
-
-    def write(self, name, text="", mode=0o644):
-        path = self.folder / name
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(text)
-        path.chmod(mode)
-
-    def service(self, name, *volumes, on=node2, **keys):
-        placement = {"placement": {"constraints": [f"node.hostname=={on.name}"]}} if on else {}
-        self.services[name] = {"image": BUSYBOX, "command": "sleep 600", "stop_signal": "KILL", "volumes": volumes,
-                               "labels": {"skep.written-for": "machine"},
-                               "deploy": {"update_config": {"monitor": "100ms"}, **placement}, **keys}
-
-    def deploy(self, flags="", **options):
-        self.write("compose.yaml", json.dumps({"services": self.services}))
-        return node1.skep(f"stack deploy -q {flags}", self.name, cwd=self.folder, stderr=subprocess.STDOUT, **options)
-
-    def run(self, service, script, **options):
-        """Returns what the script prints in each of the service's tasks."""
-        return [node1.exec(task["Status"]["ContainerStatus"]["ContainerID"], script, **options)
-                for task in eventually(lambda: node1.running(f"{self.name}_{service}"))]
-
-
-@pytest.fixture
-def project(cluster, tmp_path):
-    made = Project(tmp_path)
-    yield made
-    node1.skep("stack rm", made.name)
-    assert node1.get("/skep/v1/images") == []
-
-
-def test_settings_are_writable_only_with_rw(project):
+def test_a_folder_is_writable_wherever_it_is_mounted(project):
     project.write("conf/a", "1")
     project.write("other/a", "1")
-    project.service("app", "./conf:/etc/app:rw", "./other:/etc/other")
+    project.service("app", "./conf:/etc/app", "./other:/etc/other:ro", command="sh -c 'echo 2 >>/etc/app/a && sleep 600'")
     project.deploy()
-    assert project.run("app", "echo 2 >>/etc/app/a; cat /etc/app/a") == ["12"]
+    assert project.run("app", "cat /etc/app/a") == ["12"]
     project.run("app", "touch /etc/other/b", fails="Read-only")
 
 
+def test_a_file_that_is_written_to_fails_with_the_way_out(project):
+    project.write("app.conf", "1")
+    project.service("app", "./app.conf:/app.conf", command="sh -c 'echo 2 >/app.conf'", restart="no")
+    project.deploy(fails="(?s)Read-only file system.*add :rw")
+
+
+def test_an_edit_arrives_and_is_rolled_back_beside_the_programs_files(project):
+    project.write("config/settings", "old")
+    project.write("config/sub/gone", "soon")
+    (project.folder / "certs").mkdir()
+    project.service("app", "./config:/app/config", "./certs:/certs", command="sh -c 'chown -R 5 /app; touch /app/config/*; sleep 600'")
+    project.deploy()
+    project.run("app", "echo mine >/app/config/log")
+    project.write("config/settings", "new")
+    project.write("certs/site.crt", "cert")
+    shutil.rmtree(project.folder / "config/sub")
+    assert "WARNING" not in project.deploy()
+    assert project.run("app", "cd /app/config; echo $(ls) $(cat settings log /certs/site.crt)") == ["log settings newmine cert"]
+    node1.skep("stack rollback", project.name)
+    assert project.run("app", "cd /app/config; cat settings sub/gone log") == ["oldsoonmine"]
+
+
+@pytest.mark.parametrize("script, reason", [("echo 3 >/data/new", "overwrite the program's own ./new"), ("rm /data/a", "removed"),
+                                            ("echo rows >/data/b-wal", "changed ./b")])
+def test_an_edit_never_replaces_what_the_program_did(project, script, reason):
+    project.write("data/a", "1")
+    project.write("data/b", "1")
+    project.service("app", "./data:/data")
+    project.deploy()
+    before = project.run("app", f"{script}; grep -r . /data | sort")
+    project.write("data/b", "2")
+    project.write("data/new", "2")
+    assert project.deploy().splitlines()[-1] == Matching(f"^WARNING: the edit hasn't arrived in ./data: .*{reason}.*--refill")
+    assert project.run("app", "grep -r . /data | sort") == before
+
+
+def test_a_rewritten_file_is_told_from_the_programs_own_files_of_any_size(project):
+    project.write("conf/a", "1\n")
+    project.write("conf/m", "1\n")
+    project.service("app", "./conf:/conf")
+    project.deploy()
+    project.run("app", "cd /conf; sed -i s/absent/x/ a m; echo x >log; for f in 0 z; do dd if=/dev/urandom of=$f bs=1M count=17; done")
+    project.write("conf/a", "2\n")
+    assert "WARNING" not in project.deploy()
+    assert project.run("app", "echo $(ls /conf) $(cat /conf/a)") == ["0 a log m z 2"]
+
+
+def test_a_failed_migration_takes_its_files_back_from_the_service_that_waited(project):
+    project.write("src/migrate", "true")
+    project.service("migrate", "./src:/app", command="sh /app/migrate")
+    project.service("web", "./src:/app", depends_on={"migrate": {"condition": "service_completed_successfully"}})
+    project.deploy()
+    project.write("src/migrate", "false")
+    project.deploy(fails="the stack was rolled back")
+    assert project.run("web", "cat /app/migrate") == ["true"]
+    project.write("src/migrate", "true")
+    assert "with new tasks" not in project.deploy()
+
+
+def test_no_link_is_followed_out_of_the_project(project, tmp_path_factory):
+    key = tmp_path_factory.mktemp("home") / "id"
+    key.write_text("top secret")
+    project.write("html/index.html", "hello")
+    (project.folder / "html/logo.png").symlink_to(key)
+    project.service("app", "./html:/html:ro")
+    project.deploy()
+    assert project.run("app", "cat /html/* 2>&-; readlink /html/logo.png") == [f"hello{key}"]
+    (project.folder / "home").symlink_to(key.parent)
+    for keys in ({"volumes": ["./home:/home:ro"]}, {"volumes": ["./html/logo.png:/logo:ro"]}, {"env_file": "home/id"}):
+        project.service("app", **keys)
+        project.deploy(fails="is a link out of the project")
+
+
+def test_the_keys_in_a_folder_are_in_no_stored_image(project):
+    key = "-----BEGIN PRIVATE KEY-----\nxyzzy\n"
+    project.write("conf/tls/key.pem", key, 0o600)
+    project.write("conf/a", "1")
+    project.service("app", "./conf:/conf")
+    project.deploy()
+    [image] = node1.get("/skep/v1/images")
+    project.write("conf/tls/key.pem", key + "plugh", 0o600)
+    project.deploy()
+    assert project.run("app", "stat -c %a /conf/tls/key.pem; tail -n 1 /conf/tls/key.pem") == ["600\nplugh"]
+    assert [one["Digest"] for one in node1.get("/skep/v1/images")] == [image["Digest"]]
+
+
+def test_a_checkout_without_the_ignored_files_is_no_edit_but_an_emptied_file_is(project):
+    project.write("conf/allow", "alice")
+    project.write("secrets/.env", "A=1")
+    project.write("secrets/readme", "1")
+    project.write("secrets/.env.test", "A=0")
+    project.service("app", "./conf:/conf", "./secrets:/run/secrets", on=None)
+    project.deploy()
+    project.write("conf/allow", "")
+    (project.folder / "secrets/.env").unlink()
+    project.write("secrets/readme", "2")
+    assert "./secrets/.env doesn't exist here" in project.deploy()
+    expected = [".env .env.test readme A=12"]
+    show = "echo $(ls -A /run/secrets) $(cat /conf/allow /run/secrets/.env /run/secrets/readme)"
+    assert project.run("app", show) == expected
+    home = project.node_of("app")
+    node1.skep("stack stop", project.name)
+    shutil.rmtree(project.folder / "conf")
+    shutil.rmtree(project.folder / "secrets")
+    project.write("secrets/sub/.gitkeep")
+    node1.set_availability(home, "drain")
+    project.deploy()
+    node1.set_availability(home, "active")
+    assert project.run("app", show) == expected
+
+
+def test_the_status_names_a_folder_that_was_first_written_while_its_node_was_cut_off(project):
+    project.write("data/a", "1")
+    project.service("app", "./data:/data", on=None, deploy={"placement": {"constraints": ["node.role==worker"]}})
+    project.deploy()
+    project.wait_until_unwritten()
+    home = project.node_of("app")
+    home.playground("cut")
+    home.exec(home.container(project.name), "echo order >/data/orders")
+    eventually(lambda: project.node_of("app").name != home.name, within_s=120)
+    home.playground("heal")
+    said = eventually(lambda: node1.skep("status", check=False), Matching(f"runs without the files that it wrote on {home}"))
+    eventually(lambda: home.docker("rm", *home.docker("ps -aq").split()))  # as `volume rm` would advise
+    for command in re.findall("`skep (.*?)`", said):
+        node1.skep(command, cwd=project.folder)
+    assert run("tar", "-xOf", project.folder / "FILE", "./orders") == "order"
+    eventually(lambda: "runs without" not in node1.skep("status", check=False))
+
+
+def test_a_folder_ties_its_replica_only_once_it_is_written(project):
+    project.write("conf/a", "1")
+    project.service("app", "./conf:/conf", on=None, stop_signal="TERM",
+                    command="sh -c 'trap \"[ ! -e /last ] || echo words >/conf/b; exit\" TERM; sleep 600 & wait'")
+    project.deploy()
+    project.wait_until_unwritten()
+    first = project.node_of("app")
+    node1.set_availability(first, "drain")
+    eventually(lambda: project.node_of("app").name != first.name)
+    node1.set_availability(first, "active")
+    second = project.node_of("app")
+    project.run("app", "touch /last")  # so it writes as it stops, when its successor has another node already
+    node1.set_availability(second, "drain")
+    node1.wait_for_task(f"{project.name}_app", f"^Pending.*{second}")
+    node1.set_availability(second, "active")
+    assert project.run("app", "cat /conf/a /conf/b") == ["1words"]
+
+
 @pytest.mark.daily
-def test_a_folder_is_filled_once_and_overwritten_only_on_request(project):
+def test_an_edit_arrives_until_the_folder_has_become_the_programs(project):
     project.write("dags/süb/a", "1", 0o600)
     (project.folder / "dags/link").symlink_to("süb/a")
     project.service("reader", "./dags:/dags:ro")
     project.service("writer", "./dags:/dags", "./logs:/logs", on=None, user="nobody", depends_on=["reader"])
-    assert "upload ./dags as a stored image, which isn't encrypted" in project.deploy("--dry-run")
+    assert "upload ./dags" in project.deploy("--dry-run")
     assert node1.get("/skep/v1/images") == []
+    project.write("dags/süb/a", "0", 0o600)
+    project.deploy()
+    project.write("dags/süb/a", "1", 0o600)
     project.deploy()
     project.run("writer", "echo 2 >>/dags/link && touch /dags/new /logs/new")
     assert project.run("reader", "cat /dags/süb/a") == ["12"]
     os.utime(project.folder / "dags/süb/a", (1, 1))
-    assert "has changed" not in project.deploy()
+    assert "WARNING" not in project.deploy()
 
     project.write("dags/süb/a", "3")
     said = project.deploy()
-    assert "WARNING: ./dags has changed" in said and "docker cp" in said and "Nothing to change" in said
+    assert "WARNING: the edit hasn't arrived in ./dags" in said and "`--refill ./dags` deletes it all for good" in said and "Nothing to change" in said
     assert "stay, with their data" in node1.skep("stack rm", project.name)
-    assert "./dags has changed" in project.deploy()
+    assert "hasn't arrived in ./dags" in project.deploy()
     project.deploy("--refill logs", fails="--refill takes a writable path")
     project.deploy("--refill dags --dry-run")
     assert project.run("reader", "cat /dags/link") == ["12"]
 
     project.deploy("--refill ./dags")
     assert project.run("writer", "echo 4 >>/dags/link && cat /dags/link && ls /dags/new /logs/new 2>&- | cat") == ["34\n/logs/new"]
-    assert "has changed" not in project.deploy()
+    assert "WARNING" not in project.deploy()
     project.run("writer", "rm -r /dags/*")
     node1.skep("service update --force", f"{project.name}_writer")
     assert project.run("writer", "ls -A /dags") == [""]
@@ -172,13 +290,16 @@ def test_too_large_a_folder_changes_nothing(project):
     assert node1.get("/services") == node1.get("/skep/v1/images") == []
 
 
-def test_what_docker_ignores_gets_a_note(project):
+def test_what_docker_ignores_gets_a_note_once(project):
     project.write("who", "me")
     project.service("app", "./who:/www/who:roz", command="httpd -f -h /www", ports=["[::1]:8081:80", "8080:80"],
                     depends_on=["of_another_stack"])
     said = project.deploy()
     for note in ("option roz is unknown", "ports on ::1 aren't published", "of_another_stack isn't in this file"):
         assert note in said
+    assert "note:" not in project.deploy() and "roz is unknown" in project.deploy("--dry-run")
+    project.services["app"]["ipc"] = "host"
+    assert [line for line in project.deploy().splitlines() if "note:" in line] == ["note: app: ipc is ignored"]
     eventually(lambda: curl(f"{node3.address}:8080/who"), "me")
     curl(f"{node2.address}:8081/who", fails="connect")
 
@@ -209,9 +330,10 @@ def test_from_another_machine_only_an_upload_needs_an_administrator(project, mon
     project.deploy("--dry-run")
     deploy("deploy", fails="can't upload ./data.*needs the role admin")
     deploy("admin")
+    project.run("app", "echo 3 >/data/a")
     project.write("data/a", "2")
     said = deploy("deploy")
-    assert "./data has changed" in said and said.count("WARNING") == 1
+    assert "hasn't arrived in ./data" in said and said.count("WARNING") == 1
     deploy("admin", "--refill", "data")
     assert project.run("app", "cat /data/a") == ["2"]
 

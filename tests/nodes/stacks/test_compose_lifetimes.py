@@ -84,7 +84,6 @@ def replace_by(fault, cluster, service):
 
 def test_a_service_is_done_only_when_it_exits_with_0_by_itself(cluster):
     printed = deploy(ONE_OFF)
-    assert "server, setup: written for one machine" in printed
     assert printed == Matching("a_setup.* 1/1 ended with exit code 0$")
     assert node1.skep("service ls") == Matching(r"a_setup .* 0/1 \(1/1 completed\)")
     assert "2 of 2 run all their tasks" in node1.skep("status", check=False)

@@ -109,7 +109,7 @@ def test_a_compose_file_for_one_machine_runs_on_three_and_a_broken_deploy_is_rol
     images.push("notes", "notes:2", files={"/app/build": "two"})
     monkeypatch.chdir(shutil.copytree(TREE / "tests/support/apps/compose", node1.folder / "project"))
     site = f"{node3.address}:8080"
-    assert "note: app, cache, migrate, postgres, proxy: written for one machine" in deploy()
+    deploy()
     assert node1.skep("stack ps --format {{.Error}}") == ""  # none started too early
     assert curl(f"{site}/add") == Matching("^one .* 1$")
     assert curl(f"{site}/last") == "1"  # from the volume that two services share

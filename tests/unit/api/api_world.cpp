@@ -143,6 +143,14 @@ class FakeContainers final : public agent::Containers {
   asio::awaitable<Result<int64_t>> wait(std::string, agent::WaitCondition) override {
     co_return fail(not_here());
   }
+  asio::awaitable<Result<std::vector<agent::FormerLog>>> former_logs(model::ServiceId) override {
+    co_return std::vector<agent::FormerLog>();
+  }
+  asio::awaitable<Status> read_former(
+      agent::FormerLog, agent::LogQuery,
+      std::function<asio::awaitable<bool>(const agent::LogLine&)>) override {
+    co_return fail(not_here());
+  }
   asio::awaitable<Status> logs(
       std::string, agent::LogQuery,
       std::function<asio::awaitable<bool>(const agent::LogLine&)>) override {
@@ -175,6 +183,9 @@ class FakeCopies final : public agent::VolumeCopies {
  public:
   asio::awaitable<Status> run(agent::VolumeCopy) override { co_return fail(not_here()); }
   std::unique_ptr<agent::VolumeCapture> capture() override { return nullptr; }
+  asio::awaitable<Result<std::string>> why_taken(std::string) override {
+    co_return fail(not_here());
+  }
   asio::awaitable<Status> set_spare(std::string, bool) override { co_return fail(not_here()); }
 };
 

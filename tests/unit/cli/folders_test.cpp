@@ -19,8 +19,8 @@ TEST_CASE("a refill from a missing file is refused") {
   const compose::Upload upload{folder.file("app.db"), "./app.db", "shop_app-db", "app.db"};
   FolderOptions options;
   options.refill.push_back("./app.db");
-  Json services = Json::array();
-  const Status sent = send_folders(daemon, project, {upload}, options, services);
+  Json body;
+  const auto sent = send_folders(daemon, project, {upload}, options, Json::array(), body);
   REQUIRE_FALSE(sent);
   CHECK_THAT(sent.error().message, Catch::StartsWith("./app.db doesn't exist here"));
 }

@@ -199,6 +199,7 @@ TEST_CASE("news of a volume round-trips with its record") {
                          true,
                          true,
                          true,
+                         true,
                          VolumeDriverConfig{"disk", {{"a", "b"}}},
                          {{"a", "b"}},
                          {mount}}};

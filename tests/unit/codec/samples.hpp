@@ -225,7 +225,7 @@ inline model::Service service() {
                                    model::DependencyWait::Reason::failed};
   const model::JobStatus job{4,    {5}, true,     model::ScheduleState{{6}, {7}, {8}, {9}},
                              true, 2,   "failed", "no zone"};
-  return {{{6, 7}}, kMeta, "web", 4, 3, update, {kPort}, {kAddress}, job, wait};
+  return {{{6, 7}}, kMeta, "web", 4, 3, update, {kPort}, {kAddress}, job, wait, {{{{3, 4}}, {10}}}};
 }
 
 inline model::Task task() {
@@ -260,6 +260,8 @@ inline model::Task task() {
   t.status.binds_files_only = true;
   t.status.interrupted = true;
   t.returns_to = t.node;
+  t.is_first_failure = true;
+  t.status.unwritten_folders = {"web_conf"};
   t.status.conditions.set(
       {model::ConditionKind::unhealthy, "sick", {true, true, true, true}, {80, 81}});
   t.status.nonlocal_volumes = {"share"};

@@ -1,4 +1,5 @@
 // The output of tasks. The manager merges the replicas' lines; the search covers those that the page has kept.
+// On request, the nodes search all that they have, which includes the last week's former tasks.
 //
 // The view follows the end. Scrolling up freezes it, so that a busy log doesn't take away the line being read.
 // SPDX-License-Identifier: Apache-2.0
@@ -56,7 +57,10 @@ function LogLine({ line: { time, taskId = "", text, isStderr }, query }: { line:
 /** `of` is the API's path of a service or a task, and `sources` its number of tasks. */
 export function Logs({ of, sources, endless }: { of: string; sources: number; endless: boolean }) {
   const [tail] = useState(Math.ceil(FEED_ITEMS_MAX / Math.max(sources, 1))); // it counts for each task
-  const { data, error } = useFeed(`${of}/logs?${QUERY}&tail=${tail}&follow=${endless}`, parseLines, { endless });
+  const [searched, setSearched] = useState<string>(); // the text that the nodes were asked for
+  const follows = endless && searched === undefined;
+  const which = searched === undefined ? `tail=${tail}&follow=${endless}` : `former=1&grep=${encodeURIComponent(searched)}`;
+  const { data, error } = useFeed(`${of}/logs?${QUERY}&${which}`, parseLines, { endless: follows });
   const [frozen, setFrozen] = useState<Line[]>();
   const { field, query, matches } = useSearch("Search the logs");
   const lines = frozen ?? data ?? [];
@@ -73,14 +77,20 @@ export function Logs({ of, sources, endless }: { of: string; sources: number; en
         {field}
         <span class="muted">
           {query && `${found.length} of `}
-          {lines.length >= tail && "the last "}
+          {lines.length >= (searched === undefined ? tail : FEED_ITEMS_MAX) && "the last "}
           {data ? count(lines.length, "line") : !error && "Loading…"}
           {found.length > LINES_SHOWN && `; ${LINES_SHOWN} are shown`}
         </span>
-        {frozen && endless && <button onClick={() => setFrozen(undefined)}>Follow again</button>}
+        {of.startsWith("/services/") && searched !== query && (
+          <button onClick={() => (setSearched(query), setFrozen(undefined))}>Search the last week</button>
+        )}
+        {searched !== undefined && (
+          <button onClick={() => (setSearched(undefined), setFrozen(undefined))}>Show the newest</button>
+        )}
+        {frozen && follows && <button onClick={() => setFrozen(undefined)}>Follow again</button>}
         {frozen && frozen.at(-1)?.time !== data?.at(-1)?.time && <span class="muted">New lines have come.</span>}
       </div>
-      <Failure error={error}>{endless && "The page keeps trying."}</Failure>
+      <Failure error={error}>{follows && "The page keeps trying."}</Failure>
       <div class="console screen log" ref={box} onScroll={scrolled} tabindex={0} role="region" aria-label="Logs">
         {found.slice(-LINES_SHOWN).map((line) => (
           <LogLine key={line} line={line} query={query} />

@@ -1,7 +1,7 @@
-"""Images of WordPress and MariaDB, made from Debian's packages and shaped like the official ones.
+"""Images of WordPress, MariaDB, etcd, Mosquitto and Django, made from Debian's packages and shaped like the official ones.
 
-Only an endurance test needs them, so they have a layer of their own instead of base_layer.py's. `./dev test --all` runs
-this file to make that layer, which stays in out/wordpress until this file changes.
+Only endurance tests need them, so they have a layer of their own instead of base_layer.py's. `./dev test --all` runs
+this file to make that layer, which stays in out/more-apps until this file changes.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -14,13 +14,18 @@ import tempfile
 
 import base_layer
 from base_layer import digest_of, output_of
-from images import ARCHITECTURE, PATH, REGISTRY, App, Folder, Repository, source
+from images import ARCHITECTURE, PATH, REGISTRY, App, Folder, Link, Repository, source
 
-CACHE = base_layer.CACHE.with_name("wordpress")
+CACHE = base_layer.CACHE.with_name("more-apps")
 LAYER = CACHE / f"{digest_of(pathlib.Path(__file__).read_bytes())[-12:]}.tar.gz"
-PACKAGES = ["wordpress", "mariadb-server-core", "busybox-static"]
+PACKAGES = ["wordpress", "mariadb-server-core", "etcd-server", "etcd-client", "mosquitto", "mosquitto-clients", "python3-django",
+            "python3-psycopg2", "busybox-static"]
 
 APPS = {
+    "etcd": App({"Cmd": ["etcd"], "Env": [PATH]}, {"/etcd-data": Folder("root")}),
+    "eclipse-mosquitto": App({"Entrypoint": ["/entrypoint.sh"], "Cmd": ["mosquitto", "-c", "/mosquitto/config/mosquitto.conf"], "Env": [PATH]},
+                             {"/entrypoint.sh": '#!/bin/sh\nchown -R nobody:nobody /mosquitto\nexec "$@"\n'}),
+    "django": App({"Env": [PATH], "WorkingDir": "/code"}, {"/usr/bin/python": Link("python3")}),
     "mariadb": App({"Entrypoint": ["/entrypoint.sh"], "Env": [PATH], "User": "nobody", "Volumes": {"/var/lib/mysql": {}}},
                    {"/entrypoint.sh": source("mariadb.sh"), "/var/lib/mysql": Folder("nobody"), "/run/mysqld": Folder("nobody")}),
     "wordpress": App({"Entrypoint": ["/entrypoint.sh"], "Env": [PATH], "StopSignal": "SIGWINCH", "Volumes": {"/var/www/html": {}}},
