@@ -8,6 +8,7 @@
 #include "core/requests/stack_requests.hpp"
 #include "core/requests/volume_requests.hpp"
 #include "core/rules/local_volumes.hpp"
+#include "core/rules/project_folders.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::sim {
@@ -39,6 +40,10 @@ model::Mount mount_of_kind(const std::string& kind, const std::string& name) {
     set_driver({"local", {{"type", "none"}, {"o", "bind"}, {"device", "/" + name}}});
   if (kind == "nfs")
     set_driver({"local", {{"type", "nfs"}, {"o", "addr=10.0.0.9"}, {"device", ":/" + name}}});
+  if (kind == "folder")
+    mount.volume.emplace().labels = {{model::kStackFolderLabel, "./folder"},
+                                     {model::kStackFilesLabel, "files:0"},
+                                     {model::kStackObservedLabel, "true"}};
   if (kind == "plugin" || kind == "cloud") set_driver({kind});
   return mount;
 }
@@ -99,10 +104,31 @@ void Machines::start(const model::Task& task) {
   for (const auto& [mount, place] : mounts) {
     if (disks.try_emplace(place).second && on_create) on_create(place);
     if (on_mount) on_mount(task, mount, place);
+    if (model::is_observed(mount) && disks[place].empty() && !writes_to_folder()) continue;
     disks[place].insert(++last_token_);
     if (on_write) on_write(task, mount, place);
   }
   world_->report_status(task, status);
+}
+
+void Machines::write_to_folder(const model::Task& task) {
+  const store::Row<model::ServiceSpec> spec = view().spec_of(task);
+  for (const model::Mount& mount : spec->task.container.mounts) {
+    if (!model::is_observed(mount)) continue;
+    disks[{task.node, mount.source}].insert(++last_token_);
+    if (on_write) on_write(task, mount, {task.node, mount.source});
+  }
+}
+
+std::vector<std::string> Machines::unwritten_folders(const model::Task& task) {
+  std::vector<std::string> names;
+  const store::Row<model::ServiceSpec> spec = view().spec_of(task);
+  for (const model::Mount& mount : spec->task.container.mounts) {
+    const auto folder = disks.find({task.node, mount.source});
+    if (model::is_observed(mount) && folder != disks.end() && folder->second.empty())
+      names.push_back(mount.source);
+  }
+  return names;
 }
 
 void Machines::obey() {
@@ -113,14 +139,16 @@ void Machines::obey() {
       const store::Row<model::Task> task = view().task(id);
       if (!task || task->ended() || store::is_silent(view(), task->node)) continue;
       const TaskState next = std::min(task->desired, TaskState::shutdown);
-      if (task->status.state >= next) continue;
-      if (next == TaskState::running) {
+      const bool runs = task->status.state == TaskState::running;
+      if (!runs && next == TaskState::running) {
         start(*task);
-      } else {
-        model::TaskStatus status = task->status;
-        status.state = next;
-        world_->report_status(*task, status);
+        continue;
       }
+      if (runs && next > TaskState::running && writes_to_folder()) write_to_folder(*task);
+      model::TaskStatus status = task->status;
+      status.state = std::max(status.state, next);
+      if (runs) status.unwritten_folders = unwritten_folders(*task);
+      if (status != task->status) world_->report_status(*task, status);
     }
   }
 }

@@ -24,7 +24,8 @@ struct Place {
 };
 
 // A mount of a kind that the tests know, at /KIND: named, anonymous, by-slot, by-node, bind, device (a
-// bind behind a volume), plugin (a third party's, local), nfs or cloud (a third party's, shared).
+// bind behind a volume), plugin (a third party's, local), nfs, cloud (a third party's, shared) or folder
+// (a project's, which is observed).
 model::Mount mount_of_kind(const std::string& kind, const std::string& name);
 
 struct StoredBackup {
@@ -42,6 +43,8 @@ class Machines {
 
   // The nodes start and stop their tasks until nothing changes.
   void obey();
+  // The program of a running task writes to its project folder. Its node sees that in obey().
+  void write_to_folder(const model::Task& task);
   // Lets all grace periods and updates pass.
   void settle();
   // Adds a node, or brings the node `index` back.
@@ -70,11 +73,14 @@ class Machines {
   std::vector<StoredBackup> backups;
   // Called when a task starts, for each of its mounts, before and after it has written its token.
   std::function<void(const model::Task&, const model::Mount&, const Place&)> on_mount, on_write;
+  // Whether a program writes to its unwritten folder, as it starts or as it stops.
+  std::function<bool()> writes_to_folder = [] { return false; };
   // Called when a task creates a volume that its node doesn't have.
   std::function<void(const Place&)> on_create;
 
  private:
   void start(const model::Task& task);
+  std::vector<std::string> unwritten_folders(const model::Task& task);
   backup::Outcome read(const backup::Step& step, const Fails& fails);
   void with_users_stopped(const Place& place, model::NodeId moved_to,
                           std::vector<std::string> names, const std::function<void()>& work);

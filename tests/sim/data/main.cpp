@@ -1,12 +1,13 @@
 // skep_sim_data: random days of a cluster with data, checked against a model of what its user expects.
 //
-// The steps: deploy, scale, drain, move, rename, remove, crash, back up, lose a node, lose the cluster,
-// restore. Volumes are of every kind (machines.hpp). The model knows nothing of the record. It checks:
+// The steps: deploy, edit, roll back, scale, drain, move, rename, remove, crash, back up, lose a node,
+// lose the cluster, restore. Volumes are of every kind (machines.hpp). The model knows nothing of the record. It checks:
 //
 //   1. A backup that says complete has every token that was written, unless the user has given it up.
 //   2. A replica that is to stay with its data never starts without the tokens that it had. After a
 //      restore, those are the tokens that it had when the backup was made.
 //   3. A restore that leaves nothing out puts all tokens of the backup somewhere.
+//   4. A replica whose only mount is a folder to which nobody has ever written doesn't wait for a node.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/core.h>
 
@@ -18,6 +19,7 @@
 #include "core/base/text.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/modes.hpp"
+#include "core/rules/project_folders.hpp"
 #include "core/store/volume_records.hpp"
 #include "core/store/volumes.hpp"
 #include "tests/sim/data/machines.hpp"
@@ -28,8 +30,8 @@ namespace {
 
 constexpr int kSteps = 40;
 constexpr size_t kServicesMax = 3, kNodesMax = 6;
-constexpr const char* kKinds[] = {"named",  "anonymous", "by-slot", "by-node", "bind",
-                                  "device", "plugin",    "nfs",     "cloud"};
+constexpr const char* kKinds[] = {"named",  "anonymous", "by-slot", "by-node", "bind",  "device",
+                                  "plugin", "nfs",       "cloud",   "folder",  "folder"};
 
 // One mount of one replica.
 struct Use {
@@ -55,11 +57,13 @@ class Day {
   Day(uint64_t seed, bool traces, Counts& counts)
       : random_(seed), traces_(traces), counts_(counts) {
     machines_.on_create = [this](const Place& place) { owed_.erase(place); };
+    machines_.writes_to_folder = [this] { return random_.per_mille(150); };
     machines_.on_mount = std::bind_front(&Day::check_start, this);
     machines_.on_write = [this](const model::Task& task, const model::Mount& mount,
                                 const Place& place) {
       const Tokens& tokens = machines_.disks[place];
       owed_[place].insert(*tokens.rbegin());
+      writers_.insert(task.service_name);
       const Use use{task.service_name, task.slot.number, mount.target};
       if (!task.slot.node) promised_[last_writers_[place] = use] = tokens;
     };
@@ -72,12 +76,14 @@ class Day {
         {3, &Day::move},          {1, &Day::rename},       {2, &Day::remove_service},
         {2, &Day::crash},         {8, &Day::back_up},      {3, &Day::toggle_node},
         {1, &Day::destroy_node},  {2, &Day::give_up},      {1, &Day::delete_on_node},
-        {4, &Day::restore_stack}, {2, &Day::lose_cluster}, {1, &Day::elect}};
+        {4, &Day::restore_stack}, {2, &Day::lose_cluster}, {1, &Day::elect},
+        {3, &Day::edit},          {1, &Day::roll_back},    {1, &Day::write}};
     std::vector<Step> steps;
     for (const auto& [weight, step] : kWeights) steps.insert(steps.end(), weight, step);
     for (int done = 0; done < kSteps && !failure_; ++done) {
       (this->*steps[random_.below(steps.size())])();
       machines_.settle();
+      check_free_replicas();
     }
     return failure_;
   }
@@ -153,6 +159,20 @@ class Day {
         fmt::format("{}.{} starts without its data, on {}", use.service, use.slot, text_of(place)));
   }
 
+  void check_free_replicas() {
+    bool has_room = false;
+    view().each_node(
+        [&](const auto& node) { has_room |= node->is_ready() && !node->is_drained(); });
+    view().each_task([&](const store::Row<model::Task>& task) {
+      if (!has_room || !task->wanted() || task->slot.node || writers_.contains(task->service_name))
+        return;
+      const auto is_folder = [](const model::Mount& mount) { return mount.target == "/folder"; };
+      if (!std::ranges::all_of(view().spec_of(*task)->task.container.mounts, is_folder)) return;
+      check(static_cast<bool>(task->node),
+            task->service_name + "." + task->slot.str() + " waits, although it has no data");
+    });
+  }
+
   // The user knows that these tokens are no longer where they were.
   void release(const Tokens& tokens) {
     for (auto& one : promised_)
@@ -184,6 +204,33 @@ class Day {
     trace(fmt::format("deploy {} {} {}{}", name, model::mode_name(spec.mode),
                       model::label_value(spec.labels, "skep.volumes"), mounts));
     world().create(spec);
+  }
+
+  // Deploys the service with a new upload of its folder.
+  void edit() {
+    const store::Row<model::Service> service = some_service();
+    if (!service) return;
+    model::ServiceSpec spec = *view().spec_of(*service);
+    const auto folder = std::ranges::find_if(spec.task.container.mounts, &model::is_observed);
+    if (folder == spec.task.container.mounts.end()) return;
+    folder->volume->labels[model::kStackFilesLabel] = fmt::format("files:{}", ++uploads_);
+    trace("edit " + service->name);
+    check(world().update(service->id, spec).has_value(), "a folder can't be edited");
+  }
+
+  void roll_back() {
+    if (const store::Row<model::Service> service = some_service())
+      trace("roll back " + service->name + ": " + test::outcome(world().roll_back(service->id)));
+  }
+
+  void write() {
+    const store::Row<model::Service> service = some_service();
+    for (const auto& task : service ? world().tasks(service->id) : decltype(world().tasks({}))()) {
+      if (task->status.state != model::TaskState::running || store::is_silent(view(), task->node))
+        continue;
+      trace("write as " + service->name + "." + task->slot.str());
+      return machines_.write_to_folder(*task);
+    }
   }
 
   void scale() {
@@ -429,6 +476,8 @@ class Day {
   std::vector<Promises> safe_;    // what each backup can give back
   std::set<Use> just_restored_;
   std::map<Place, Use> last_writers_;
+  std::set<std::string> writers_;  // the services that have ever written
+  uint64_t uploads_ = 0;
   std::optional<std::string> failure_;
 };
 
