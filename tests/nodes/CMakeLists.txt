@@ -20,7 +20,7 @@ endforeach()
 
 # These hold skep to deadlines of a few seconds, or unpack large images, so they get the processors to themselves.
 set_tests_properties(nodes_apps nodes_managers nodes_networks endurance_apps endurance_large_decision endurance_load
-  endurance_managers endurance_net_repair endurance_networks endurance_restarts PROPERTIES RUN_SERIAL ON)
+  endurance_managers endurance_month endurance_net_repair endurance_networks endurance_restarts PROPERTIES RUN_SERIAL ON)
 # Another cluster could stall a skepd, and so raise an alert before its fault.
 set_tests_properties(endurance_monitoring PROPERTIES PROCESSORS 2)
 # This starts containers as fast as it can, which would starve another cluster.
