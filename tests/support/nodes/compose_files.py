@@ -1,7 +1,8 @@
 """Compares `skep stack config` with `docker-compose config` for each given folder. With --deploy, also deploys it.
 
 That needs a playground whose nodes are drained: no command or mount of these files ever runs. Images are replaced, and
-external objects are created first. A folder that Compose refuses is counted apart.
+external objects are created first. A folder that Compose refuses is counted apart. It also counts the notes of the first
+deploy and of a repeated one, and the files that are taken for one machine's.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -10,6 +11,7 @@ import collections
 import json
 import os
 import pathlib
+import statistics
 import subprocess
 import sys
 
@@ -73,8 +75,12 @@ def refusal(place, project):
     names = (NAMES, [name.replace(".y", ".override.y") for name in NAMES])
     files = [word for group in names for name in [one for one in group if os.path.exists(f"{place}/{one}")][:1] for word in ("-c", name)]
     images = "services:\n" + "".join(f"  '{name}': {{image: busybox, pull_policy: !reset null}}\n" for name in project["services"])
-    done = run(place, SKEP, "stack", "deploy", "-d", "--resolve-image=never", "--builder=unix:///none", *files, "-c", "-", text=images)
+    deploy = (place, SKEP, "stack", "deploy", "-d", "--resolve-image=never", "--builder=unix:///none", *files, "-c", "-")
+    done = run(*deploy, text=images)
     if done.returncode == 0:
+        first_notes.append(done.stderr.count("note: "))
+        counts["notes of repeated deploys"] += run(*deploy, text=images).stderr.count("note: ")
+        counts["for one machine"] += "the file is for one machine" in run(*deploy, "--dry-run", text=images).stderr
         again = run(place, SKEP, "stack", "deploy", "--dry-run", "--resolve-image=never", "-c", "-",
                     text=run(place, SKEP, "stack", "export", project["name"]).stdout)
         if "Nothing to change" not in again.stdout:
@@ -88,7 +94,7 @@ def refusal(place, project):
 parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
 parser.add_argument("--deploy", action="store_true")
 parser.add_argument("folders", nargs="+", type=os.path.realpath)
-options, counts = parser.parse_args(), collections.Counter()
+options, counts, first_notes = parser.parse_args(), collections.Counter(), []
 for place in options.folders:
     theirs, ours = (run(place, *words, "config", "--format", "json") for words in ([COMPOSE], [SKEP, "stack"]))
     if theirs.returncode != 0:
@@ -101,5 +107,7 @@ for place in options.folders:
     for line in [f"differs: {one}" for one in found[:5]] + [f"refused: {error}"] * bool(error):
         print(f"{place}: {line}")
 print(dict(counts))
+if first_notes:
+    print(f"notes of a first deploy: median {statistics.median(first_notes)}, at most {max(first_notes)}")
 total = counts["read by Compose"]
 sys.exit(not total or counts["agree"] < total or (options.deploy and counts["accepted"] < 0.9 * total))
