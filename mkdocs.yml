@@ -37,10 +37,14 @@ nav:
   - Tutorial: [tutorial/README.md, tutorial/*.md]
   - Guides:
       - guides/deploy-compose.md
+      - guides/one-off.md
       - guides/https.md
       - guides/update.md
       - guides/why-does-it-fail.md
+      - guides/old-log.md
       - guides/database.md
+      - guides/staging.md
+      - guides/clustered-program.md
       - guides/placement-groups.md
       - guides/schedule.md
       - guides/recipes.md
