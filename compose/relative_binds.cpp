@@ -272,6 +272,7 @@ bool is_confidential(const std::string& path, std::string_view data) {
   const bool is_example = is_among(extension_of(name), ".example .sample .dist .template");
   if (name.ends_with(".env") || (name.starts_with(".env.") && !is_example) || name == "acme.json")
     return true;
+  if (is_among(extension_of(name), ".p12 .pfx .jks .keystore")) return true;
   // A key goes on in the next line, also inside JSON. A program that only names the marker doesn't.
   return std::ranges::any_of(std::array{"\n", "\r", "\\n"}, [&](const char* line_end) {
     return data.find(std::string("PRIVATE KEY-----") + line_end) != data.npos ||

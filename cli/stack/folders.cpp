@@ -146,10 +146,14 @@ class ProjectFolder {
     }
     SKEP_TRY_ASSIGN(files.image, stored_image());
     if (files.image != name_) return files;
-    if (!options.quiet) say("upload " + upload_.shown);
+    if (!options.quiet)
+      say("upload " + upload_.shown + " as a stored image, which isn't encrypted");
     if (options.dry_run) return files;
     if (const Status pushed = push(); !pushed)
-      return fail(pushed.error().within("can't upload " + upload_.shown));
+      return fail(pushed.error().within("can't upload " + upload_.shown +
+                                        (pushed.error().kind == ErrorKind::denied
+                                             ? " (with :ro, a small folder needs no upload)"
+                                             : "")));
     SKEP_TRY_ASSIGN(files.image, stored_image());
     if (files.image != name_) return files;
     return fail(ErrorKind::not_found, "the upload of " + upload_.shown + " was removed meanwhile");

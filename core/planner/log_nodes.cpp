@@ -30,6 +30,10 @@ void note_nodes(store::Draft& draft, model::Service service, const std::set<mode
       known.push_back({node, needed + kRenewalPeriod});
     }
   }
+  // The task that was running is the last to go. Its node is where a stopped stack starts again.
+  if (!draft.next_slot(service.id, std::nullopt))
+    std::ranges::stable_partition(known,
+                                  [&](const auto& one) { return !nodes.contains(one.node); });
   draft.put(std::move(service));
 }
 

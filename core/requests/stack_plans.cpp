@@ -151,13 +151,24 @@ bool was_edited(const store::View& view, const Stack& stack) {
 // The revision to which a stack rollback returns by default: the one before the current revision.
 // If a rollback made the current revision, count back from the revision that it restored, so that
 // repeated rollbacks never return to an undone deploy. For example, if revision 4 restored revision
-// 2, the result is 1.
+// 2, the result is 1. What `stack stop` and `stack start` have added is passed over.
 uint64_t revision_before(const Stack& stack) {
   uint64_t number = stack.newest();
   for (auto next = stack.revisions.rbegin(); next != stack.revisions.rend(); ++next) {
     if ((*next)->number == number && (*next)->rollback_to != 0) number = (*next)->rollback_to;
   }
-  return number - 1;
+  const auto current = std::ranges::find(stack.revisions, number, &model::StackRevision::number);
+  if (current == stack.revisions.end()) return number - 1;
+  std::vector<model::ServiceSpec> started;
+  std::ranges::transform((*current)->services, std::back_inserter(started), &as_started);
+  const auto is_stopped = [](const model::ServiceSpec& spec) {
+    return spec.labels.contains(std::string(model::kStoppedLabel));
+  };
+  for (auto next = std::make_reverse_iterator(current); next != stack.revisions.rend(); ++next) {
+    if (std::ranges::none_of((*next)->services, is_stopped) && (*next)->services != started)
+      return (*next)->number;
+  }
+  return stack.revisions.front()->number - 1;
 }
 
 // Whether another service of the stack has a different upload in one of the folders of `spec`. That

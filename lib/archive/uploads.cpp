@@ -206,7 +206,7 @@ Result<FolderSurvey> survey_folder(const Tree& folder, const Pulse& pulse) {
     const std::string mark = mark_of(folder.find(entry.name, O_NOFOLLOW), kFileMark);
     if (mark.empty() && (top.empty() || !names.may_have(entry))) {
       if (entry.about.st_size == 0) return {};
-      if (top.empty()) return taken("it began empty, and the program has written " + entry.name);
+      if (top.empty()) return taken("it has only the program's own files, such as " + entry.name);
       survey.own.insert(entry.name);
       return {};
     }

@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/containers/former_logs.hpp"
 
+#include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -10,7 +11,10 @@
 
 #include "core/base/text.hpp"
 #include "daemon/agent/containers/container_files.hpp"
+#include "daemon/agent/containers/log_reader.hpp"
 #include "daemon/base/folders.hpp"
+#include "lib/os_error.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::agent {
 namespace {
@@ -39,12 +43,44 @@ void measure(FormerLog& log) {
   }
 }
 
-// Deletes logs until the rest takes at most `bytes`, and leaves that rest in `logs`.
+// Leaves only the last lines of a large log, since they are the ones that tell why a task has ended.
+Status cut_to_tail(FormerLog& log) {
+  constexpr off_t kTailBytes = 1 << 20;
+  for (const fs::path& file : entries_of(log.folder)) {
+    struct stat about {};
+    if (::stat(file.c_str(), &about) != 0 || about.st_size <= kTailBytes) continue;
+    const Descriptor input(::open(file.c_str(), O_RDONLY | O_CLOEXEC));
+    if (::unlink(file.c_str()) != 0) return fail_errno("can't shorten " + file.string());
+    if (file != current_log_file(log.folder) && file != current_log_file(log.folder) + ".1")
+      continue;
+    SKEP_TRY_ASSIGN(
+        const std::string tail,
+        or_error(ErrorKind::internal, os::read_up_to(input.get(), kTailBytes, file.string(),
+                                                     about.st_size - kTailBytes)));
+    SKEP_TRY(or_error(ErrorKind::internal, os::write_file(file, tail.substr(tail.find('\n') + 1))));
+    const timespec times[] = {about.st_atim, about.st_mtim};
+    ::utimensat(AT_FDCWD, file.c_str(), times,
+                0);  // if it fails, the log only sorts as a newer one
+  }
+  log.bytes = kFolderBytes;
+  measure(log);
+  return {};
+}
+
+// Shortens and deletes logs until the rest takes at most `bytes`, and leaves that rest in `logs`.
 Status shrink(std::vector<FormerLog>& logs, uint64_t bytes, model::WallTime kept_since) {
   std::ranges::sort(logs, std::greater(), [](const FormerLog& log) {
     return std::pair(!log.is_repetition, log.written_at);
   });
   Status removed;
+  uint64_t total = 0;
+  for (const FormerLog& log : logs) total += log.bytes;
+  // A flood gives way before a small log does, however old that is.
+  for (auto log = logs.rbegin(); log != logs.rend() && total > bytes; ++log) {
+    total -= log->bytes;
+    if (Status one = cut_to_tail(*log); !one) removed = std::move(one);
+    total += log->bytes;
+  }
   std::vector<FormerLog> rest;
   for (FormerLog& log : logs) {
     if (log.kept_at >= kept_since && log.bytes <= bytes) {

@@ -124,6 +124,10 @@ class SavePlanner {
       if (model::is_job(view_.spec_of(*task)->mode))
         return "job " + task->service_name +
                " is running, and a stop would repeat it; try again later, or use skep.backup=pause";
+      if (view_.spec_of(*task)->labels.contains(std::string(model::kAttendedLabel)))
+        return "the one-off command " + task->service_name +
+               " is running, and a stop would cut it short; try again later, or use "
+               "skep.backup=pause";
       if (node->spec.availability == model::NodeAvailability::pause)
         return "service " + task->service_name + " couldn't start again on the paused node " +
                node->description.hostname + "; make that active";

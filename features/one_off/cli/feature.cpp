@@ -87,6 +87,11 @@ Result<int> attend(const Daemon& daemon, const cli::ProcessOptions& process,
   if (detached)
     return fail(ErrorKind::cancelled, "the command was stopped, since it can't run detached");
   const Result<int> code = awaited_exit(wait);
+  constexpr int kBySignal = 128;
+  if (code.value_or(0) > kBySignal)
+    cli::say("the command was ended by signal " + std::to_string(*code - kBySignal) +
+                 "; a drain, a restore, `volume backup --stop` or a lack of memory can do that",
+             stderr);
   if (code && daemon.get(object + "/json")
                   .transform([](const Json& found) { return found.contains("State"); })
                   .value_or(false))

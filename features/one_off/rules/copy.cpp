@@ -87,10 +87,9 @@ Result<model::ServiceSpec> copy_for(const store::View& view, const model::Servic
       (placed || (source->settings.is_stopped &&
                   source->labels.at(std::string(model::kStoppedLabel)) != "0" && !service.job)) &&
       std::ranges::any_of(source->task.container.mounts, is_written))
-    return fail(
-        ErrorKind::conflict,
-        service.name +
-            " has its own task, and a second one would write to the same data; name a command");
+    return fail(ErrorKind::conflict, service.name +
+                                         " keeps data, and a second one would write to the same "
+                                         "data when both run; name a command");
   SKEP_TRY_ASSIGN(const store::Row<model::Node> node, node_with_data(view, first, placed));
 
   model::ServiceSpec copy{

@@ -150,7 +150,7 @@ def test_the_status_names_a_folder_that_was_first_written_while_its_node_was_cut
     home.playground("heal")
     said = eventually(lambda: node1.skep("status", check=False), Matching(f"runs without the files that it wrote on {home}"))
     eventually(lambda: home.docker("rm", *home.docker("ps -aq").split()))  # as `volume rm` would advise
-    for command in re.findall("`skep (.*?)`", said):
+    for command in re.findall("`skep (--node .*?)`", said):
         node1.skep(command, cwd=project.folder)
     assert run("tar", "-xOf", project.folder / "FILE", "./orders") == "order"
     eventually(lambda: "runs without" not in node1.skep("status", check=False))

@@ -6,7 +6,8 @@ import subprocess
 
 import pytest
 
-from harness import BUSYBOX, HTTPD, SKEP, Matching, background, eventually, node1, node2, node3
+from backups import Repository
+from harness import BUSYBOX, HTTPD, SKEP, Matching, background, eventually, node1, node2, node3, run
 from projects import project  # noqa: F401
 
 # In the form that `nvidia-ctk cdi generate` writes.
@@ -165,9 +166,53 @@ def test_a_port_on_loopback_stays_on_its_node(project):
         project.service("db", on=None, ports=["127.0.0.1:5432:80"], environment=[f"V={version}"])
         project.deploy()
         homes.add(project.node_of("db").name)
-        node1.skep("stack stop" if version == 2 else "stack ps", project.name)
     assert len(homes) == 1
     assert "127.0.0.1:5432->80/tcp" in node1.skep("service ls")
+    node1.skep("swarm update --task-history-limit 1")
+    home = project.node_of("db")
+    for node in (node2 if home.name == node3.name else node3), home:
+        node1.skep("service update", f"--constraint-add=node.hostname=={node}", f"{project.name}_db")
+        node1.skep("service update", f"--constraint-rm=node.hostname=={node}", f"{project.name}_db")
+    node1.skep("stack stop", project.name)
+    eventually(lambda: node1.get("/tasks"), [])
+    node1.skep("stack start", project.name)
+    assert project.node_of("db").name == home.name
+    node1.skep("swarm update --task-history-limit 5")
+
+
+@pytest.mark.endurance
+def test_a_rollback_passes_over_a_stop_and_a_start(project):
+    for version in "12":
+        project.service("web", environment=[f"V={version}"])
+        project.deploy()
+    for command in ("stop", "start", "rollback"):
+        node1.skep("stack", command, project.name)
+    assert project.run("web", "echo $V") == ["1"]
+
+
+@pytest.mark.endurance
+def test_the_end_of_a_flood_is_kept(project):
+    project.service("web", logging={"options": {"max-size": "200m"}},
+                    command="sh -c 'yes $(seq -s x 999) | head -c 140000000; echo; echo the cause; sleep 600'")
+    project.deploy()
+    web = f"{project.name}_web"
+    eventually(lambda: node1.skep("service logs --raw --tail 1", web), "the cause")
+    node1.skep("stack stop", project.name)
+    eventually(lambda: 500 < int(run("du", "-sk", node2.folder / "data/former-logs").split()[0]) < 5000, within_s=120)
+    assert node1.skep("service logs --raw --grep cause", web) == "the cause"
+
+
+@pytest.mark.endurance
+def test_a_backup_never_stops_a_command(project):
+    project.service("db", "./data:/data", labels={"skep.backup": "stop"})
+    project.deploy()
+    Repository(project.folder / "backups").init()
+    with background(SKEP, "-H", node1.host, "stack", "run", project.name, "db", "sh", "-c", "echo up; cat",
+                    stdin=subprocess.PIPE, stdout=subprocess.PIPE) as client:
+        assert client.stdout.readline() == b"up\n"
+        node1.skep("backup run", fails="a stop would cut it short")
+        assert client.communicate(b"done", timeout=60)[0] == b"done" and client.returncode == 0
+    node1.skep("backup off")
 
 
 def test_a_task_goes_to_the_node_with_its_gpu(project):
