@@ -17,12 +17,19 @@ constexpr size_t kLogNodesMax = 64;
 // An entry lasts this much longer than needed, so that it is rewritten at most that often.
 constexpr std::chrono::hours kRenewalPeriod{24};
 
-void note_nodes(store::Draft& draft, model::Service service, const std::set<model::NodeId>& nodes,
+struct DueNodes {
+  std::set<model::NodeId> nodes;
+  // Where the first replica ran when it was scaled away. It becomes the last entry, which is the
+  // node that the scheduler prefers when a stopped stack starts again.
+  model::NodeId last;
+};
+
+void note_nodes(store::Draft& draft, model::Service service, const DueNodes& due,
                 model::WallTime now) {
   const model::WallTime needed = now + model::kFormerLogsKept;
   std::vector<model::LogNode>& known = service.log_nodes;
   std::erase_if(known, [&](const auto& one) { return one.until < now || !draft.node(one.node); });
-  for (const model::NodeId node : nodes) {
+  for (const model::NodeId node : due.nodes) {
     const auto entry = std::ranges::find(known, node, &model::LogNode::node);
     if (entry != known.end()) {
       if (entry->until < needed) entry->until = needed + kRenewalPeriod;
@@ -30,10 +37,7 @@ void note_nodes(store::Draft& draft, model::Service service, const std::set<mode
       known.push_back({node, needed + kRenewalPeriod});
     }
   }
-  // The task that was running is the last to go. Its node is where a stopped stack starts again.
-  if (!draft.next_slot(service.id, std::nullopt))
-    std::ranges::stable_partition(known,
-                                  [&](const auto& one) { return !nodes.contains(one.node); });
+  std::ranges::stable_partition(known, [&](const auto& one) { return one.node != due.last; });
   draft.put(std::move(service));
 }
 
@@ -45,17 +49,21 @@ class LogNodes final : public Module {
 
   void on_task(const store::View&, const Change<model::Task>& change) override {
     const model::Task& task = change.row();
-    if (!change.after && task.status.container) due_[task.service].insert(task.node);
+    if (!task.status.container) return;
+    const bool is_scaled_away = change.before && change.before->wanted() && task.slot.number == 1 &&
+                                (!change.after || task.desired == model::TaskState::remove);
+    if (!change.after || is_scaled_away) due_[task.service].nodes.insert(task.node);
+    if (is_scaled_away) due_[task.service].last = task.node;
   }
 
   void decide(store::Draft& draft, model::WallTime now, Batch&) override {
-    for (const auto& [id, nodes] : std::exchange(due_, {})) {
-      if (const auto service = draft.service(id)) note_nodes(draft, *service, nodes, now);
+    for (const auto& [id, due] : std::exchange(due_, {})) {
+      if (const auto service = draft.service(id)) note_nodes(draft, *service, due, now);
     }
   }
 
  private:
-  std::map<model::ServiceId, std::set<model::NodeId>> due_;
+  std::map<model::ServiceId, DueNodes> due_;
 };
 
 }  // namespace

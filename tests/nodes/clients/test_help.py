@@ -82,7 +82,7 @@ def test_every_command_has_an_example_that_parses(helps, tmp_path):
 
 
 def test_a_command_that_only_docker_has_is_named():
-    for typed, named in (("cp -a web:/a b", "cp"), ("context export a", "context export"), ("compose --help", "compose"),
+    for typed, named in (("top web", "top"), ("context export a", "context export"), ("compose --help", "compose"),
                          ("-H unix:///x container restart web", "container restart"), ("image tag a b", "image tag")):
         assert "\n" not in run(SKEP, *typed.split(), fails=f"`docker {named}`")
 

@@ -15,7 +15,7 @@ import urllib.parse
 
 import pytest
 
-from harness import Matching, containing, needs, node1, node2, node3
+from harness import Matching, containing, eventually, needs, node1, node2, node3
 
 Keys = pytest.importorskip("selenium.webdriver", reason="Debian's python3-selenium is not installed").Keys
 from browser import Browser, link, soon
@@ -127,7 +127,15 @@ def test_a_flood_of_lines_is_bounded_and_scrolling_up_pauses_it(page):
     assert "later" not in page.text(".log")
     page.click("Follow again")
     page.sees("later", ".line:last-child")
-    page.counts(0, ".toolbar button")
+    assert "Follow again" not in page.text(".toolbar")
+    node1.skep("service scale flood=0")
+    eventually(lambda: node1.tasks("flood"), [])
+    eventually(lambda: node1.skep("service logs --raw --grep ready flood"), "ready")
+    page.refresh()
+    page.sees("Search the last week")
+    page.type("/ready")
+    page.click("Search the last week")
+    page.sees("ready", ".line")
     node1.skep("service rm flood")
 
 
