@@ -50,7 +50,7 @@ def test_an_ended_task_has_no_process_and_keeps_its_exit_log_and_files(node, tmp
     node.docker(f"cp {container}:/note {tmp_path}")
     assert (tmp_path / "note").read_text() == "said\n"
     node.docker("service rm once")
-    eventually(lambda: node.shell(f"find {node.folder}/data -name '{container}*'"), "")
+    eventually(lambda: node.shell(f"find {node.folder}/data -name former-logs -prune -o -name '{container}*' -print"), "")
 
 
 def test_the_kill_of_a_child_for_its_memory_is_an_event(node):

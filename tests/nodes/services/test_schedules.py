@@ -49,7 +49,8 @@ def test_a_failure_is_reported_until_a_run_succeeds_and_the_last_logs_stay(node)
         node.docker(f"service update --env-add N={number} report")
         node.skep("service run report")
     assert "report" not in node.skep("status", check=False)
-    eventually(lambda: sorted(node.skep("service logs --raw report").splitlines()), [f"run {number}" for number in range(1, 6)])
+    eventually(lambda: sorted(node.skep("service logs --raw --tail 1 report").splitlines()), [f"run {number}" for number in range(1, 6)])
+    eventually(lambda: node.skep("service logs --raw report").splitlines()[:2], ["run", "run 0"])
 
 
 @pytest.mark.endurance
