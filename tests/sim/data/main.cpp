@@ -64,6 +64,14 @@ class Day {
       const Tokens& tokens = machines_.disks[place];
       owed_[place].insert(*tokens.rbegin());
       writers_.insert(task.service_name);
+      // A task on a node that was cut off may write after its replica has left. Only backups have that.
+      const auto is_successor = [&](const store::Row<model::Task>& other) {
+        return other->node != task.node && other->status.state >= model::TaskState::starting &&
+               other->meta.created_at > task.meta.created_at;
+      };
+      if (!task.wanted() &&
+          std::ranges::any_of(view().tasks_of_slot(task.service, task.slot), is_successor))
+        return;
       const Use use{task.service_name, task.slot.number, mount.target};
       if (!task.slot.node) promised_[last_writers_[place] = use] = tokens;
     };
@@ -147,6 +155,8 @@ class Day {
     trace(
         fmt::format("  {}.{} starts with {}", task.service_name, task.slot.number, text_of(place)));
     const Use use{task.service_name, task.slot.number, mount.target};
+    unseen_.erase(use);
+    unseen_places_.erase(place);
     const bool follows_restore = just_restored_.erase(use) > 0;
     const bool is_pinned = model::volume_policy(*view().spec_of(task)) == model::VolumePolicy::pin;
     // A volume that is named after its node is meant to be another one on each.
@@ -165,6 +175,9 @@ class Day {
         [&](const auto& node) { has_room |= node->is_ready() && !node->is_drained(); });
     view().each_task([&](const store::Row<model::Task>& task) {
       if (!has_room || !task->wanted() || task->slot.node || writers_.contains(task->service_name))
+        return;
+      if (unseen_.contains({task->service_name, task->slot.number, "/folder"})) return;
+      if (std::ranges::count(unseen_places_, task->service_name + "_folder", &Place::name) > 0)
         return;
       const auto is_folder = [](const model::Mount& mount) { return mount.target == "/folder"; };
       if (!std::ranges::all_of(view().spec_of(*task)->task.container.mounts, is_folder)) return;
@@ -413,6 +426,9 @@ class Day {
       const Place place = Machines::place_of(target);
       trace("  fills " + text_of(place) + " from " +
             from.manifest.entries[target.entry].item.title());
+      unseen_places_.insert(place);
+      for (uint64_t slot = 1; slot <= 3 && target.name.ends_with("_folder"); ++slot)
+        unseen_.insert({target.name.substr(0, target.name.find('_')), slot, "/folder"});
       const Tokens& tokens = machines_.tokens_of(from.manifest.entries[target.entry]);
       const bool is_filled =
           !failed[&target - plan->targets.data()] && machines_.disks[place] == tokens;
@@ -477,6 +493,8 @@ class Day {
   std::set<Use> just_restored_;
   std::map<Place, Use> last_writers_;
   std::set<std::string> writers_;  // the services that have ever written
+  std::set<Use> unseen_;  // a restored folder counts as data until its replica has started with it
+  std::set<Place> unseen_places_;  // and until some task has
   uint64_t uploads_ = 0;
   std::optional<std::string> failure_;
 };
