@@ -14,6 +14,7 @@
 #include "core/rules/volume_steps.hpp"
 #include "core/scheduler/filters.hpp"
 #include "core/scheduler/groups.hpp"
+#include "core/scheduler/volume_nodes.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::planner {
@@ -113,6 +114,15 @@ std::vector<store::Row<VolumeClaim>> claims_on(const store::View& view, model::N
     const bool has_same_hostname =
         node && claim->hostname == node->description.hostname && (!own || own->has_left());
     if (claim->node == id || has_same_hostname) claims.push_back(claim);
+  });
+  // A volume that a replica has used on this very node isn't the one that a former namesake had.
+  std::set<std::string> own;
+  for (const store::Row<VolumeClaim>& claim : claims) {
+    if (claim->node == id) own.insert(claim->volume);
+  }
+  std::erase_if(claims, [&](const store::Row<VolumeClaim>& claim) {
+    return claim->node != id && own.contains(claim->volume) &&
+           scheduler::node_of(view, *claim) != node;
   });
   return claims;
 }

@@ -339,6 +339,7 @@ class Day {
       return;
     trace("give up " + text_of(*place));
     if (machines_.disks.contains(*place)) release(machines_.disks[*place]);
+    release(owed_.at(*place));
     check(machines_.remove(*place, /*keeps_files=*/false).has_value(), "a volume can't be removed");
     owed_.erase(*place);
   }
