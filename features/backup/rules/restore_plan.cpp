@@ -12,6 +12,7 @@
 #include "core/requests/stack_requests.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/mounts.hpp"
+#include "core/rules/project_folders.hpp"
 #include "core/rules/volume_devices.hpp"
 #include "core/scheduler/groups.hpp"
 #include "core/store/volume_records.hpp"
@@ -80,6 +81,7 @@ class RestorePlanner {
     std::ranges::stable_sort(wanted, {}, [&](size_t index) { return rank(entries_[index].item); });
     for (const size_t index : wanted) place(index);
     for (const size_t index : wanted) follow_from_lost_node(index);
+    for (const size_t index : wanted) recall_free_replicas(index);
     saved_.each_service([&](const store::Row<model::Service>& service) {
       if (objects_.is_wanted(service->name, saved_.spec_of(*service)->labels))
         add_service(*service);
@@ -422,6 +424,35 @@ class RestorePlanner {
     if (view_.node(lost)) {
       plan_.evictions.push_back(
           {.volumes = {item.name}, .node = lost, .purpose = "a restore", .stops_users = true});
+    }
+  }
+
+  // A replica whose project folder is unwritten by now has no claim, and may run anywhere. It must
+  // come to the restored data.
+  void recall_free_replicas(size_t index) {
+    if (!targets_.contains(index) || !is_filled(index)) return;
+    const Target& target = targets_[index];
+    for (const Holder& one : entries_[index].item.holders) {
+      const store::Row<model::Service> service = view_.service_by_name(one.service);
+      const auto is_folder = [&](const model::Mount& mount) {
+        return mount.source == target.name && model::is_observed(mount);
+      };
+      if (!service || one.claimed != target.name ||
+          view_.get(id_of_claim(one.service, one.slot, target.name)) ||
+          std::ranges::none_of(view_.spec_of(*service)->task.container.mounts, is_folder))
+        continue;
+      add_claim(one.service, one.slot, target.name, *view_.node(target.node));
+      for (const store::Row<model::Task>& task : view_.tasks_of_slot(service->id, one.slot)) {
+        const auto is_there = [&](const auto& lease) {
+          return lease.node == task->node && lease.volumes == std::vector{target.name};
+        };
+        if (task->wanted() && task->node && task->node != target.node &&
+            std::ranges::none_of(plan_.evictions, is_there))
+          plan_.evictions.push_back({.volumes = {target.name},
+                                     .node = task->node,
+                                     .purpose = "a restore",
+                                     .stops_users = true});
+      }
     }
   }
 
