@@ -106,7 +106,13 @@ size_t update_claims(store::Draft& draft, model::ServiceId service, model::Slot 
       }
     }
   });
-  for (const auto& [volume, tasks] : users) update_claim(draft, volume, tasks);
+  for (auto& [volume, tasks] : users) {
+    // If all are stopping, the newest knows best. An older one may linger on a dead node.
+    if (tasks.front()->desired != TaskState::running)
+      std::ranges::stable_sort(tasks, std::greater(),
+                               [](const auto& task) { return task->meta.created_at; });
+    update_claim(draft, volume, tasks);
+  }
   return users.size();
 }
 
