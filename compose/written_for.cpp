@@ -28,7 +28,7 @@ namespace {
 constexpr const char* kSwarmKeys[] = {"deploy.mode", "deploy.placement", "deploy.update_config",
                                       "deploy.rollback_config", "deploy.endpoint_mode"};
 
-// Names the service's setting that only Swarm reads, except for its labels; "" if there is none.
+// Returns a key of the service that only Swarm reads, or "". `deploy.labels` doesn't count here.
 std::string key_of_swarm(const Translator& stack, const Node& node) {
   for (const char* key : kSwarmKeys) {
     if (node[key]) return key;
@@ -43,7 +43,7 @@ std::string key_of_swarm(const Translator& stack, const Node& node) {
   return "";
 }
 
-// Names a setting that shows that the file was written for a swarm; "" if there is none.
+// Returns why the file counts as written for a swarm, such as "deploy.mode of web", or "".
 std::string sign_in_file(const Translator& stack) {
   const auto is_foreign = [](const Node& label) { return !label.key.starts_with("skep."); };
   for (const Node& service : stack.project.tree["services"]) {
@@ -55,7 +55,7 @@ std::string sign_in_file(const Translator& stack) {
   return "";
 }
 
-// Names the setting that shows that the service's data may be on several nodes; "" if there is none.
+// Returns why the service may keep data on several nodes, such as "deploy.replicas", or "".
 std::string sign_in_service(const ServiceDraft& service) {
   const Node& node = service.node;
   if (std::string key = key_of_swarm(service.stack, node); !key.empty()) return key;

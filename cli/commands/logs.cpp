@@ -218,7 +218,7 @@ Result<int> service_logs(const LogOptions& options, const std::string& name, con
   const bool tty = flag_at(*subject, "/Spec/TaskTemplate/ContainerSpec/TTY") ||
                    flag_at(*subject, "/Spec/ContainerSpec/TTY");
   path += "/logs" + query;
-  // --tail counts for each task, and whoever asks for the last lines doesn't mean those of a week.
+  // A plain --tail leaves out former tasks, because it would print the last lines of each of them.
   if (options.tail.value_or("all") == "all" || options.since || options.until || options.grep)
     path += "&former=1";
   if (options.raw) {

@@ -214,7 +214,7 @@ class ProjectFolder {
     return nodes.empty() ? former : nodes;
   }
 
-  // A file of the deployed keys that this computer lacks; empty if there is none.
+  // Returns the path of a deployed key or .env file that is missing on this computer, or "".
   Result<std::string> missing_key() const {
     if (deployed_->secret.empty() || !upload_.subpath.empty()) return "";
     SKEP_TRY_ASSIGN(const Json secret, daemon_.get("/secrets/" + url_escape(deployed_->secret)));

@@ -18,7 +18,7 @@ namespace {
 
 constexpr const char* kFileMark = "trusted.skep.uploaded";  // "SIZE HASH"
 constexpr const char* kFolderMark = "trusted.skep.upload";  // "SUM ID", or kEditing
-constexpr std::string_view kEditing = "editing";            // the sum is unknown for now
+constexpr std::string_view kEditing = "editing";            // in place of the sum, during an edit
 constexpr const char* kNamesMark = "trusted.skep.names";    // a NameFilter
 
 // A Bloom filter of the uploaded files' names and sizes, as printable text of a fixed length.

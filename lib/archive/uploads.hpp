@@ -37,7 +37,7 @@ struct FolderSurvey {
   bool is_written() const { return !own.empty() || !taken_because.empty(); }
 };
 
-// The id of the upload that the folder has got completely; empty if there is none.
+// Returns the id of the folder's upload. Empty if it has none, or if an edit was interrupted.
 std::string upload_of(const Tree& folder);
 // A number that changes with any write to the folder. It reads no content.
 Result<uint64_t> folder_stamp(const Tree& folder, const Pulse& pulse);

@@ -115,7 +115,8 @@ std::vector<store::Row<VolumeClaim>> claims_on(const store::View& view, model::N
         node && claim->hostname == node->description.hostname && (!own || own->has_left());
     if (claim->node == id || has_same_hostname) claims.push_back(claim);
   });
-  // A volume that a replica has used on this very node isn't the one that a former namesake had.
+  // A removed node with the same host name may have had a volume of the same name. If a replica
+  // claims that name on this node, the removed node's claims are about other data.
   std::set<std::string> own;
   for (const store::Row<VolumeClaim>& claim : claims) {
     if (claim->node == id) own.insert(claim->volume);

@@ -58,7 +58,8 @@ Result<Json> task_of(const Daemon& daemon, const std::string& copy) {
   return tasks.empty() ? Json() : tasks.front();
 }
 
-// Waits until the copy's task has a container, and returns the task's id.
+// Polls until the copy's task has a container, and returns the task's id. Fails if no node takes
+// the task within kUnplacedMax. The managers end a preparation that lasts over an hour.
 Result<std::string> await_container(const Daemon& daemon, const std::string& copy) {
   const model::WallTime began = cli::now();
   std::string shown;

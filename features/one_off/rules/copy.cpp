@@ -24,7 +24,7 @@
 namespace skep::one_off {
 namespace {
 
-// The labels that say what a task may use, and with whom it must run.
+// The service labels that the copy keeps: those that grant privileges, and those that place it.
 constexpr std::string_view kCopiedLabels[] = {
     model::kDeviceLabel,  model::kPrivilegedLabel, model::kPidLabel,
     model::kRouterLabel,  model::kApiLabel,        model::kNetworkOfLabel,
