@@ -229,6 +229,25 @@ Status add_volumes_of_group(const store::View& view,
   return {};
 }
 
+// A node that has taken a lost node's host name stands in for it: that node's replicas start there as
+// soon as their volumes appear. Fails if they would take a volume of `moving` for their own.
+Status check_not_awaited(const store::View& view,
+                         const std::vector<store::Row<VolumeClaim>>& moving,
+                         const model::Node& target) {
+  for (const store::Row<VolumeClaim>& claim : claims_on(view, target.id)) {
+    const bool is_given_up = !view.service_by_name(claim->service) &&
+                             !view.get(model::record_id(claim->node, claim->volume));
+    if (claim->node == target.id || is_given_up ||
+        std::ranges::count(moving, claim->id, &VolumeClaim::id) > 0 ||
+        std::ranges::count(moving, claim->volume, &VolumeClaim::volume) == 0)
+      continue;
+    return fail(ErrorKind::conflict, claim->service + "." + std::to_string(claim->slot) +
+                                         " expects its own volume " + claim->volume + " on " +
+                                         claim->hostname + "; choose another node");
+  }
+  return {};
+}
+
 class VolumeLeases final : public Module {
  public:
   explicit VolumeLeases(model::IdSource& ids) : ids_(ids) {}
@@ -349,7 +368,7 @@ Result<std::vector<std::string>> volumes_to_move(const store::View& view, const 
                                                  model::NodeId from, model::NodeId to) {
   const store::Row<model::Node> target = view.node(to);
   if (!target) return fail(ErrorKind::not_found, "node " + to.str() + " not found");
-  const std::vector<store::Row<VolumeClaim>> claims = claims_on(view, from);
+  std::vector<store::Row<VolumeClaim>> claims = claims_on(view, from);
   std::vector<std::string> names = {name};
   SKEP_TRY(add_volumes_of_group(view, claims, target, names));
   for (size_t next = 0; next < names.size(); ++next) {
@@ -373,6 +392,9 @@ Result<std::vector<std::string>> volumes_to_move(const store::View& view, const 
     return fail(ErrorKind::conflict, "service " + task->service_name +
                                          " has a volume of its own on each node, which can't move");
   }
+  std::erase_if(claims,
+                [&](const auto& claim) { return std::ranges::count(names, claim->volume) == 0; });
+  SKEP_TRY(check_not_awaited(view, claims, *target));
   return names;
 }
 
