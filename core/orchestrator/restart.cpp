@@ -312,8 +312,12 @@ void restart(store::Draft& draft, const Task& task, RestartCause cause, model::W
 std::optional<Wait> release_if_due(store::Draft& draft, const Task& task, model::WallTime now) {
   if (task.desired != TaskState::ready || !task.start_at || task.ended()) return std::nullopt;
   if (now < task.start_at) return Wait{task.start_at, task.start_after};
-  const store::Row<Task> before = task.start_after ? draft.task(task.start_after) : nullptr;
-  if (before && !presumed_stopped(draft, *before)) {
+  for (const store::Row<Task>& before : draft.tasks_of_slot(task.service, task.slot)) {
+    // A replica that goes back to its data may find an even older task still stopping on that data.
+    const bool has_its_volumes =
+        !before->wanted() && before->node == task.node && !task.expected_volumes.empty();
+    if ((before->id != task.start_after && !has_its_volumes) || presumed_stopped(draft, *before))
+      continue;
     // The old task hasn't been told to stop yet; a rolling update decides when to stop it.
     if (before->wanted()) return Wait{std::nullopt, before->id};
     const model::WallTime latest = task.start_at + longest_stop(draft, *before);

@@ -30,6 +30,7 @@
 #include "core/rules/constraint.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/project_folders.hpp"
+#include "core/scheduler/groups.hpp"
 #include "core/scheduler/scheduler.hpp"
 #include "core/scheduler/volume_nodes.hpp"
 #include "core/store/files.hpp"
@@ -207,12 +208,7 @@ class Evictions final : public Module {
     const model::VolumeClaim& claim = *change.after;
     const store::Row<model::Service> user = view.service_by_name(claim.service);
     if (user) due_.merge(wake(user->id, claim.slot));
-    // A folder may turn out to be data as its task stops, when the next one has another node already.
-    if (user && !change.before) {
-      view.each_task_of_slot(user->id, claim.slot, [&](const store::Row<Task>& task) {
-        if (task->node != claim.node && policy_of_pending_move(view, *task)) due_.insert(task->id);
-      });
-    }
+    if (user && !change.before) check_users_elsewhere(view, *user, claim);
     // `claim` records which node has a local volume. If that node leaves and a new machine joins
     // under its host name, node_of() returns the new machine, and tasks there may wait for the
     // volume's data. If `claim` now names yet another node, recheck all those waiting tasks.
@@ -258,6 +254,24 @@ class Evictions final : public Module {
   }
 
  private:
+  // A folder may turn out to be data late: as its task stops, or when its lost node returns. The
+  // replica, and the services that share the folder, may have another node by then.
+  void check_users_elsewhere(const store::View& view, const model::Service& user,
+                             const model::VolumeClaim& claim) {
+    bool was_left = false;
+    view.each_task_of_slot(user.id, claim.slot, [&](const store::Row<Task>& task) {
+      if (task->node == claim.node) return;
+      if (policy_of_pending_move(view, *task)) due_.insert(task->id);
+      if (!scheduler::must_return_to_folder(view, *task)) return;
+      due_.insert(task->id);
+      was_left = true;
+    });
+    if (!was_left) return;
+    const scheduler::PlacementGroup group = scheduler::group_of(view, *view.spec_of(user));
+    for (const store::Row<Task>& task : scheduler::site_of(view, group).tasks)
+      due_.insert(task->id);
+  }
+
   // Removes the service's tasks from watched_, and returns them so that their eviction can be
   // checked again. If `only` is set, takes only the tasks of that slot.
   std::set<model::TaskId> wake(model::ServiceId service, std::optional<model::Slot> only) {
@@ -314,6 +328,8 @@ class Evictions final : public Module {
       // volume policy `move` allows. Replace the task if the policy has changed since its
       // placement, as when the service was scaled down to one replica.
       if (*policy == model::VolumePolicy::move) return watch(task);
+      orchestrator::restart(draft, task, RestartCause::displaced, now, ids_);
+    } else if (scheduler::must_return_to_folder(draft, task)) {
       orchestrator::restart(draft, task, RestartCause::displaced, now, ids_);
     }
   }

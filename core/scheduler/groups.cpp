@@ -411,6 +411,20 @@ GroupSite site_of(const store::View& view, const PlacementGroup& group) {
   return SiteSurvey(view, group).run();
 }
 
+bool must_return_to_folder(const store::View& view, const Task& task) {
+  if (task.status.unwritten_folders.empty() || task.desired != model::TaskState::running ||
+      task.ended())
+    return false;
+  const store::Row<model::Service> service = view.service(task.service);
+  if (!service || service->job) return false;
+  const store::Row<model::ServiceSpec> spec = view.spec_of(*service);
+  const GroupSite site = site_of(view, group_of(view, *spec));
+  const std::optional<VolumeNode> pin = site.pin_of(view, task);
+  return pin && !pin->apart && !site.other_data && pin->node && pin->node->id != task.node &&
+         model::is_unwritten(task.status, pin->claim->volume) && takes_tasks(*pin->node) &&
+         model::satisfies_constraints(*pin->node, spec->task);
+}
+
 bool suits_group(const store::View& view, const PlacementGroup& group,
                  const store::Row<model::Node>& node) {
   Refusals ignored;

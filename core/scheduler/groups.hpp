@@ -30,7 +30,7 @@ struct PlacementGroup {
 
   // The members' names for a message, such as "a, b". A long list is shortened.
   std::string names() const;
-  // Whether all ties are shared volumes. Every member then has data, so none moves by itself.
+  // Whether all ties are shared volumes. Those decide the node, so no member follows another.
   bool only_shares_volumes() const;
   // Whether the node meets the constraints and platforms of all members.
   bool allows(const model::Node& node) const;
@@ -78,6 +78,11 @@ struct GroupSite {
 
 // Finds the group's data and tasks. Requires, as do the functions below: all members are in `view`.
 GroupSite site_of(const store::View& view, const PlacementGroup& group);
+
+// Whether a started task must go back to another node, because a project folder that it has found
+// unwritten has data there. That node was down or cut off before it could report the first write.
+// False if the replica has data here too, or if that node can't take it now.
+bool must_return_to_folder(const store::View& view, const model::Task& task);
 
 // Whether each member could run on the node if the node had no other tasks.
 bool suits_group(const store::View& view, const PlacementGroup& group,

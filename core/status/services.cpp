@@ -290,20 +290,28 @@ std::map<std::string, Reason> schedule_problems(const model::Service& service,
   return problems;
 }
 
-// A node that is cut off goes on running its task, which may then write to a folder for the first time,
-// after the replica has left. Returns the record of such a folder, or null.
+// A node that is lost may not have reported a folder's first write before the replica has left. If the
+// replica can't go back, as when it has written elsewhere too, returns that folder's record. Else null.
 store::Row<model::VolumeRecord> abandoned_folder(const store::View& view,
                                                  const model::Service& service,
                                                  const model::ServiceSpec& spec) {
+  if (model::volume_policy(spec) == model::VolumePolicy::move) return nullptr;
   for (const model::Mount& mount : spec.task.container.mounts) {
-    if (!model::is_observed(mount) || !model::shares_volumes(spec)) continue;
+    if (!model::is_observed(mount)) continue;
     std::set<model::NodeId> nodes;
+    std::set<uint64_t> slots;
     view.each_task_of_service(service.id, [&](const store::Row<Task>& task) {
-      if (task->wanted() && task->status.state == TaskState::running) nodes.insert(task->node);
+      if (task->wanted()) nodes.insert(task->node);
+      if (task->wanted() && task->status.state == TaskState::running)
+        slots.insert(task->slot.number);
     });
+    const auto is_of_running_replica = [&](const model::ServiceMount& user) {
+      return user.service == service.name && slots.contains(user.slot);
+    };
     for (const store::Row<model::VolumeRecord>& record : store::records_named(view, mount.source)) {
-      if (!nodes.empty() && !nodes.contains(record->node) && !record->unwritten &&
-          record->state == model::VolumeRecord::State::confirmed)
+      if (!nodes.contains(record->node) && !record->unwritten &&
+          record->state == model::VolumeRecord::State::confirmed &&
+          std::ranges::any_of(record->mounts, is_of_running_replica))
         return record;
     }
   }

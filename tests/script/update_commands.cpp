@@ -22,6 +22,8 @@
 //   name N HOSTNAME                    sets its host name
 //   files SLOT                         its node reports that the task's binds are no folders
 //   anonymous SLOT PATH|NAME           its node reports an anonymous volume of the task
+//   unwritten SLOT | written SLOT      the slot's newest task runs, and its node has looked at its folder
+//   wrote SLOT                         the slot's oldest task still runs, and has written to its folder
 //   claims                             lists where the slots have their local volumes
 //   pass DURATION                      advances time
 //   leader                             another manager takes over
@@ -44,6 +46,7 @@
 #include "core/requests/rollout_requests.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/modes.hpp"
+#include "core/rules/project_folders.hpp"
 #include "tests/script/https_command.hpp"
 #include "tests/script/status_command.hpp"
 #include "tests/script/transcript.hpp"
@@ -55,6 +58,12 @@ namespace {
 
 using model::ServiceSpec;
 using model::TaskState;
+
+model::Mount observed_folder(const std::string& name) {
+  model::Mount mount{model::MountType::volume, name, "/folder"};
+  mount.volume.emplace().labels = {{model::kStackObservedLabel, "true"}};
+  return mount;
+}
 
 model::Nanoseconds duration(const std::string& text) {
   return model::parse_duration(text).value();
@@ -116,6 +125,7 @@ const std::map<std::string, Setting> kSettings = {
      SKEP_SETS(s.labels["skep.node-loss-grace"] = v)},
     {"volume",  // an empty name: anonymous
      SKEP_SETS(s.task.container.mounts = {{model::MountType::volume, v, "/data"}})},
+    {"folder", SKEP_SETS(s.task.container.mounts = {observed_folder(v)})},
     {"and-volume",
      SKEP_SETS(s.task.container.mounts.push_back({model::MountType::volume, v, "/" + v}))},
     {"device",  // of the volume, on NFS
@@ -235,8 +245,10 @@ class UpdateScript {
       return report(slot, word, verb == "old" ? Which::oldest : Which::newest_wanted);
     }
     if (verb == "stopped") return report(slot_of(words), "shutdown", Which::oldest);
-    if (verb == "interrupted") return report(slot_of(words), verb, Which::oldest);
-    if (verb == "closed") return report(slot_of(words), verb, Which::newest_wanted);
+    if (model::is_among(verb, "interrupted wrote"))
+      return report(slot_of(words), verb, Which::oldest);
+    if (model::is_among(verb, "closed unwritten written"))
+      return report(slot_of(words), verb, Which::newest_wanted);
     if (verb == "lose") return world_->lose(number(words) - 1), "";
     if (verb == "regain") return world_->regain(number(words) - 1), "";
     if (verb == "leave")
@@ -356,12 +368,15 @@ class UpdateScript {
       if (which == Which::newest_wanted && task->desired > TaskState::running) continue;
       if (!chosen || (chosen->id < task->id) == (which == Which::newest_wanted)) chosen = task;
     }
-    if (chosen && model::is_among(word, "interrupted closed")) {
+    if (chosen && model::is_among(word, "interrupted closed unwritten written wrote")) {
       return world_->ask([&](store::Draft& draft) {
         model::TaskStatus status = chosen->status;
         if (status.state >= TaskState::starting) status.container.emplace();
         status.interrupted = word == "interrupted";
         status.state = status.interrupted ? TaskState::shutdown : TaskState::running;
+        status.unwritten_folders.clear();
+        if (word == "unwritten")
+          status.unwritten_folders = {draft.spec_of(*chosen)->task.container.mounts.at(0).source};
         if (word == "closed")
           status.conditions.set({model::ConditionKind::required_ports_closed,
                                  "doesn't listen on its port for skep.https: 81",

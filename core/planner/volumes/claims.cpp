@@ -5,7 +5,8 @@
 // rejected task creates no claim, and an evicted task can't pull the claim back to its node. While
 // a slot runs on two nodes, as in a start-first update, the claim stays: the new task may yet fail.
 //
-// A project's folder has no claim while its node reports it unwritten (project_folders.hpp).
+// A project's folder has no claim while its node reports it unwritten (project_folders.hpp). If a lost
+// node returns with a first write, the claim names that node, and the replica is evicted to go back.
 //
 // Claims outlive their service, so that a deploy after `stack rm` finds the data again. Only the
 // oldest unused ones are ever deleted (docs/internals/decisions/0067). A slot's claims are derived from its
@@ -22,6 +23,7 @@
 #include "core/planner/module.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/project_folders.hpp"
+#include "core/scheduler/groups.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::planner {
@@ -51,6 +53,7 @@ void update_claim(store::Draft& draft, const std::string& volume,
   const auto at_volume_node =
       std::ranges::find(users, before ? before->node : model::NodeId(), &Task::node);
   const Task& task = at_volume_node == users.end() ? *users.front() : **at_volume_node;
+  if (before && scheduler::must_return_to_folder(draft, task)) return;
   const store::Row<model::VolumeRecord> record = draft.get(model::record_id(task.node, volume));
   if ((record && record->shared) || std::ranges::count(task.status.nonlocal_volumes, volume) > 0 ||
       model::is_unwritten(task.status, volume) ||
@@ -77,7 +80,8 @@ void update_claim(store::Draft& draft, const std::string& volume,
   draft.put(std::move(claim));
 }
 
-// A node looks at a task's folders once more after the task has ended. Follows what that has changed.
+// A node still looks at the folders of a task that is told to stop, and once more after its end.
+// Follows what such a look has changed.
 void follow_last_look(store::Draft& draft, const Change<Task>& change) {
   const Task& task = *change.after;
   for (const std::string& volume : task.status.unwritten_folders) {
@@ -158,7 +162,8 @@ class VolumeClaims final : public Module {
     if (task.status.state < TaskState::starting) return;
     const store::Row<model::ServiceSpec> spec = view.spec_of(task);
     if (!spec) return;
-    if (change.before && change.after && task.ended() && !change.before->ended() &&
+    if (change.before && change.after && (task.ended() || !task.wanted()) &&
+        !change.before->ended() &&
         task.status.unwritten_folders != change.before->status.unwritten_folders)
       last_looks_.push_back(change);
     size_t volumes = std::ranges::count_if(spec->task.container.mounts, &model::may_be_local) +

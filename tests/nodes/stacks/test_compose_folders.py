@@ -138,7 +138,8 @@ def test_a_checkout_without_the_ignored_files_is_no_edit_but_an_emptied_file_is(
     assert project.run("app", show) == expected
 
 
-def test_the_status_names_a_folder_that_was_first_written_while_its_node_was_cut_off(project):
+def leave_a_first_write_behind(project, fault):
+    """Lets the replica write while the managers can't hear of it. Returns its node, once it runs on another."""
     project.write("data/a", "1")
     project.service("app", "./data:/data", on=None, deploy={"placement": {"constraints": ["node.role==worker"]}})
     project.deploy()
@@ -146,7 +147,26 @@ def test_the_status_names_a_folder_that_was_first_written_while_its_node_was_cut
     home = project.node_of("app")
     home.playground("cut")
     home.exec(home.container(project.name), "echo order >/data/orders")
+    if fault:
+        home.playground(fault)
     eventually(lambda: project.node_of("app").name != home.name, within_s=120)
+    return home
+
+
+@pytest.mark.parametrize("fault", [None, "kill"])
+def test_a_replica_returns_to_a_first_write_that_its_lost_node_had_not_reported(project, fault):
+    home = leave_a_first_write_behind(project, fault)
+    project.wait_until_unwritten()
+    if fault:
+        home.playground("start")
+    home.playground("heal")
+    eventually(lambda: project.node_of("app").name, home.name)
+    assert project.run("app", "cat /data/orders") == ["order"]
+
+
+def test_the_status_names_a_first_write_that_the_replica_cannot_return_to(project):
+    home = leave_a_first_write_behind(project, fault=None)
+    project.run("app", "echo newer >/data/orders")
     home.playground("heal")
     said = eventually(lambda: node1.skep("status", check=False), Matching(f"runs without the files that it wrote on {home}"))
     eventually(lambda: home.docker("rm", *home.docker("ps -aq").split()))  # as `volume rm` would advise

@@ -20,6 +20,7 @@
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/project_folders.hpp"
+#include "core/scheduler/outages.hpp"
 #include "core/store/volume_records.hpp"
 #include "core/store/volumes.hpp"
 #include "tests/sim/data/machines.hpp"
@@ -64,15 +65,8 @@ class Day {
       const Tokens& tokens = machines_.disks[place];
       owed_[place].insert(*tokens.rbegin());
       writers_.insert(task.service_name);
-      // A task on a node that was cut off may write after its replica has left. Only backups have that.
-      const auto is_successor = [&](const store::Row<model::Task>& other) {
-        return other->node != task.node && other->status.state >= model::TaskState::starting &&
-               other->meta.created_at > task.meta.created_at;
-      };
-      if (!task.wanted() &&
-          std::ranges::any_of(view().tasks_of_slot(task.service, task.slot), is_successor))
-        return;
       const Use use{task.service_name, task.slot.number, mount.target};
+      if (!task.wanted() && is_too_late(task, place, promised_[use])) return;
       if (!task.slot.node) promised_[last_writers_[place] = use] = tokens;
     };
   }
@@ -149,6 +143,20 @@ class Day {
     return found || (place.name.find("by-node") != place.name.npos && has_task_on(place));
   }
 
+  // A task that is stopping may write after its replica has left. The replica returns to that, unless
+  // it has other data by then, or runs and can't go back. Only backups then have the write.
+  bool is_too_late(const model::Task& task, const Place& place, const Tokens& promised) {
+    const auto stays = [&](const store::Row<model::Task>& other) {
+      const auto folder = machines_.disks.find({other->node, place.name});
+      return other->node != task.node && other->status.state >= model::TaskState::starting &&
+             other->meta.created_at > task.meta.created_at &&
+             (view().node(task.node)->is_drained() ||
+              (folder != machines_.disks.end() && !folder->second.empty()));
+    };
+    return !std::ranges::includes(machines_.disks[place], promised) ||
+           std::ranges::any_of(view().tasks_of_slot(task.service, task.slot), stays);
+  }
+
   // --- the checks
 
   void check_start(const model::Task& task, const model::Mount& mount, const Place& place) {
@@ -169,7 +177,18 @@ class Day {
         fmt::format("{}.{} starts without its data, on {}", use.service, use.slot, text_of(place)));
   }
 
+  // When nodes come up after all were away, any replica may wait a little for its own.
   void check_free_replicas() {
+    if (!free_replica_that_waits()) return;
+    world().pass(scheduler::kReturnGrace);
+    machines_.settle();
+    if (const store::Row<model::Task> task = free_replica_that_waits())
+      check(false,
+            model::task_name(*task) + " has no data, but " + task->status.conditions.error());
+  }
+
+  store::Row<model::Task> free_replica_that_waits() const {
+    store::Row<model::Task> found;
     bool has_room = false;
     view().each_node(
         [&](const auto& node) { has_room |= node->is_ready() && !node->is_drained(); });
@@ -181,9 +200,9 @@ class Day {
         return;
       const auto is_folder = [](const model::Mount& mount) { return mount.target == "/folder"; };
       if (!std::ranges::all_of(view().spec_of(*task)->task.container.mounts, is_folder)) return;
-      check(static_cast<bool>(task->node),
-            task->service_name + "." + task->slot.str() + " waits, although it has no data");
+      if (!task->node) found = task;
     });
+    return found;
   }
 
   // The user knows that these tokens are no longer where they were.
