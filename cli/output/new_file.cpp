@@ -10,6 +10,7 @@
 #include <cerrno>
 #include <cstdio>
 
+#include "cli/client/contexts.hpp"
 #include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 
