@@ -109,7 +109,7 @@ def test_rm_takes_the_leader_out_but_abandons_no_volume_unasked(pair):
     push(one, HTTPD)
     laptop.skep("service create --name agent --mode global --label skep.on-drain=stay --mount type=bind,src=/srv,dst=/srv", HTTPD)
     laptop.skep("service create --name web --replicas 2", HTTPD)
-    laptop.skep("machine rm node1", fails=r"local volumes or writable bind mounts \(precious, /srv\)")
+    laptop.skep("machine rm node1", fails=r"local volumes or writable bind mounts \(/srv, precious\)")
     one.skep("run -d --name alone", one.skep("service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Image}} web"))
     laptop.skep("machine rm --abandon-volumes node1", fails=r"standalone containers \(alone\)")
     laptop.skep("machine rm --abandon-volumes --force node1")

@@ -40,7 +40,8 @@ def test_a_scope_has_statistics_and_limits(guest):
     assert guest.get("/info")["CgroupDriver"] == "systemd"
     assert guest.get(f"/containers/{guest.container('db')}/stats?stream=0")["memory_stats"]["usage"] > 0
     # The kill comes while skepd is away, so no event tells of it.
-    hog = guest.docker(f"run -d -m 16m -v /run/flags:/flags {HTTPD} sh -c",
+    # runc counts against the limit while it starts the container, and 16 MB isn't always enough for it.
+    hog = guest.docker(f"run -d -m 32m -v /run/flags:/flags {HTTPD} sh -c",
                        "until rm /flags/go; do sleep 1; done; [ -e /ran ] && exit 3; touch /ran; exec tail /dev/zero")
     guest.shell(f"""systemctl stop skepd; touch /run/flags/go
         while [ -e /sys/fs/cgroup/system.slice/skep-{hog}-*.scope ]; do sleep 1; done; systemctl start skepd""")
