@@ -27,13 +27,6 @@ bool same_name(std::string_view a, std::string_view b) {
   return model::lower_case(a) == model::lower_case(b);
 }
 
-std::string_view trimmed(std::string_view text) {
-  constexpr std::string_view kBlank = " \t\r\n";
-  const size_t first = text.find_first_not_of(kBlank);
-  if (first == std::string_view::npos) return {};
-  return text.substr(first, text.find_last_not_of(kBlank) - first + 1);
-}
-
 const char* name_of(Method method) {
   constexpr const char* kNames[] = {"GET", "HEAD", "POST", "PUT", "DELETE"};  // in Method's order
   return kNames[static_cast<size_t>(method)];
@@ -198,7 +191,7 @@ Status success_of(const Response& response) {
   if (body.is_object() && body.contains("message") && body["message"].is_string()) {
     message = body["message"].get<std::string>();
   }
-  if (message.empty()) message = std::string(trimmed(response.body.substr(0, 400)));
+  if (message.empty()) message = std::string(model::trimmed(response.body.substr(0, 400)));
   if (message.empty()) {
     message = "the daemon answered with HTTP status " + std::to_string(response.status);
   }

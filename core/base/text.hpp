@@ -45,6 +45,10 @@ std::string upper_case(std::string_view text);
 bool is_alphanumeric(std::string_view text, std::string_view others = {});
 // Two lower-case digits for each byte.
 std::string to_hex(const void* bytes, size_t count);
+// The part of `text` without the spaces, tabs and line breaks at its ends.
+std::string_view trimmed(std::string_view text);
+// A 64-bit hash (FNV-1a) that is the same on all machines. Collisions can be made on purpose.
+uint64_t fnv1a(std::string_view text);
 // Whether `word` is one of `words`, which are separated by spaces.
 bool is_among(std::string_view word, std::string_view words);
 

@@ -25,12 +25,6 @@ constexpr std::string_view kSystemPaths[] = {
     "/dev/",         "/proc/",           "/sys/",           "/run/",         "/var/run/",
     "/lib/modules/", "/var/lib/docker/", "/etc/localtime/", "/etc/timezone/"};
 
-uint64_t fnv1a(std::string_view text) {
-  uint64_t hash = 0xcbf29ce484222325;
-  for (const char c : text) hash = (hash ^ static_cast<unsigned char>(c)) * 0x100000001b3;
-  return hash;
-}
-
 // Expands the template in a volume's name. Returns "" if the name depends on the task's id or node,
 // and so differs between the tasks of one replica. expand_hostname() is used for its low limit on a
 // template's evaluation cost, which keeps an expensive template from stalling the leader.
