@@ -26,7 +26,7 @@ bool is_system_name(std::string_view name);
 // Errors: denied for a system name, whatever the user's role.
 Status refuse_system_name(std::string_view name);
 
-// Checks that the user may change, enter or remove the object `name`. Errors: denied if it is a
+// Checks that the user may change, enter or remove the object `name`, or read its log. Errors: denied if it is a
 // system object, and the user isn't an administrator.
 Status may_manage(const Principal& principal, std::string_view name);
 

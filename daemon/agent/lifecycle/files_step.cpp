@@ -4,6 +4,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <functional>
 
+#include "core/rules/system_objects.hpp"
 #include "daemon/agent/containers/container_files.hpp"
 #include "daemon/agent/containers/former_logs.hpp"
 #include "daemon/agent/containers/resolv_conf.hpp"
@@ -40,9 +41,12 @@ class FilesStep final : public ContainerStep {
     if (const std::string problem = warning(); !problem.empty()) {
       base::log_warning("agent", "container " + container_.config.name + " is removed; " + problem);
     }
-    std::function<Status()> remove_folders = [files, logs, former = container_.owner.former_log(),
-                                              data_dir =
-                                                  container_.node.options.data_dir]() -> Status {
+    // A former log doesn't say whose it was, so it couldn't be kept from the lesser roles.
+    const auto former = model::is_system_name(container_.config.name)
+                            ? std::nullopt
+                            : container_.owner.former_log();
+    std::function<Status()> remove_folders =
+        [files, logs, former, data_dir = container_.node.options.data_dir]() -> Status {
       SKEP_TRY(remove_folder(files));
       // On a full disk the log is given up, because removing a service must make room.
       if (former) warn_on_error(keep_former_log(data_dir, logs, *former));

@@ -9,6 +9,7 @@
 
 #include "core/model/stack.hpp"
 #include "core/rules/roles.hpp"
+#include "core/rules/system_objects.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/filters.hpp"
 #include "daemon/api/handler/json_text.hpp"
@@ -163,6 +164,7 @@ Answer logs(Context& context, const Request& request, Exchange& exchange) {
   SKEP_CO_TRY_ASSIGN(const ContainerRow container,
                      context.containers.find(request.parameter("id")));
   SKEP_CO_TRY_ASSIGN(const agent::LogQuery query, parse_log_query(request, context.options.now()));
+  SKEP_CO_TRY(model::may_manage(request.principal, container->name));
   SKEP_CO_TRY(check_keeps_logs(*container));
   const LogFormat format(request, container->spec);
   if (!co_await exchange.begin_stream(200, format.content_type())) co_return Response::sent();

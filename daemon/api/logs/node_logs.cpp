@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "core/base/text.hpp"
+#include "core/rules/system_objects.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/logs/log_format.hpp"
 #include "daemon/api/logs/log_merge.hpp"
@@ -70,6 +71,7 @@ class NodeLogFeed final : public LogFeed {
   NodeLogFeed(Context& context, const Request& request, agent::LogQuery query,
               std::vector<agent::FormerLog> former)
       : containers_(context.containers),
+        principal_(request.principal),
         service_(request.query_value("service")),
         task_(request.query_value("task")),
         query_(std::move(query)),
@@ -91,7 +93,9 @@ class NodeLogFeed final : public LogFeed {
     }
     std::set<std::string> present;
     for (const ContainerRow& container : containers_.list()) {
-      if (task_label(*container, "service.id") != service_) continue;
+      if (task_label(*container, "service.id") != service_ ||
+          !model::may_manage(principal_, container->name))
+        continue;
       const std::string id = task_label(*container, "task.id");
       const std::optional<model::TaskId> task = model::TaskId::parse(id);
       if (!task || (!task_.empty() && id != task_)) continue;
@@ -121,6 +125,7 @@ class NodeLogFeed final : public LogFeed {
   }
 
   agent::Containers& containers_;
+  const model::Principal principal_;
   const std::string service_;
   const std::string task_;
   agent::LogQuery query_;  // for the next container

@@ -22,6 +22,7 @@
 
 #include "core/base/printable.hpp"
 #include "core/base/text.hpp"
+#include "core/rules/system_objects.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/lookup.hpp"
 #include "daemon/api/logs/log_format.hpp"
@@ -312,6 +313,7 @@ void ServiceLogFeed::print(TaskLine line, std::string* bytes) {
 Answer send_cluster_logs(Context& context, const Request& request, Exchange& exchange,
                          LogSubject subject, store::Row<model::ServiceSpec> spec) {
   if (!spec) co_return fail(ErrorKind::internal, "the service's spec is missing");
+  SKEP_CO_TRY(model::may_manage(request.principal, spec->name));
   SKEP_CO_TRY_ASSIGN(agent::LogQuery query, parse_log_query(request, context.options.now()));
   if (query.follow && query.until) {
     co_return fail(ErrorKind::invalid, "the logs of tasks can't be followed until a time");

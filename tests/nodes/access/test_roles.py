@@ -210,7 +210,7 @@ def test_deploy_can_neither_change_nor_enter_nor_remove_a_system_object(node, de
     for command in (f"service update -d --force {PROXY}", f"service rollback -d {PROXY}", f"service rm {PROXY.upper()}",
                     f"secret rm {secret}", f"config rm {config}", f"pull {image}", f"rmi -f {node.inspect(container)['Image']}",
                     f"exec {container} haproxy -v", f"cp {container}:/run/secrets -", f"stop {container}", f"kill {container}",
-                    f"kill -s HUP {container}", f"rm -f {container}", f"create --network container:{container} {BUSYBOX}"):
+                    f"logs {container}", f"service logs {PROXY}", f"kill -s HUP {container}", f"rm -f {container}", f"create --network container:{container} {BUSYBOX}"):
         deploy(command, fails="system object")
     deploy(f"attach --no-stdin {container}", fails="403|system object")
     for command in (f"export {container}", f"tag {BUSYBOX} {image}"):
