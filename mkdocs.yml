@@ -39,6 +39,10 @@ nav:
       - guides/deploy-compose.md
       - guides/one-off.md
       - guides/https.md
+      - guides/protect-a-page.md
+      - guides/behind-cloudflare.md
+      - guides/home-network.md
+      - guides/from-traefik.md
       - guides/update.md
       - guides/why-does-it-fail.md
       - guides/old-log.md
@@ -71,7 +75,7 @@ nav:
       - Applications:
           [reference/compose.md, reference/stacks.md, reference/secrets.md, reference/registries.md, reference/images.md,
            reference/run.md, reference/containers.md]
-      - Networks: [reference/networks.md, reference/https.md, reference/https-proxy.md, reference/node-networks.md, reference/macvlan.md]
+      - Networks: [reference/networks.md, reference/https.md, reference/https-rules.md, reference/https-proxy.md, reference/node-networks.md, reference/macvlan.md]
       - Storage:
           [reference/volumes.md, reference/backups.md, reference/cluster-backups.md, reference/cluster-volumes.md, reference/ceph.md, reference/csi.md,
            reference/volume-plugins.md]

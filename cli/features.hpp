@@ -29,8 +29,8 @@ struct CliFeature {
   // Its label that requires ports (FeatureLabel::required_ports). A deploy that changes the label
   // waits for the tasks to check those ports.
   std::string_view ports_label{};
-  // Prints what the user should know after a deploy. It can't make the deploy fail.
-  void (*after_deploy)(const cli::Daemon& daemon, const Deployed& deployed) = nullptr;
+  // Prints what the user should know after a deploy. An error makes the deploy fail, without a rollback.
+  Status (*after_deploy)(const cli::Daemon& daemon, const Deployed& deployed) = nullptr;
 };
 
 // The features of this program: see features.cpp.

@@ -423,7 +423,7 @@ Result<int> deploy_project(const DeployOptions& options, const Strings& argument
   if (code && *code == 0 && !options.wait.detach && !options.wait.dry_run) {
     const Deployed deployed{*specs, options.wait.deadline(), options.wait.quiet};
     for (const CliFeature* feature : cli_features()) {
-      if (feature->after_deploy) feature->after_deploy(daemon, deployed);
+      if (feature->after_deploy) SKEP_TRY(feature->after_deploy(daemon, deployed));
     }
   }
   if (code || code.error().kind != ErrorKind::conflict || options.no_rollback) return code;

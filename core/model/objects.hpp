@@ -151,6 +151,9 @@ struct Cluster {
   std::vector<StoredImage> images{};  // oldest first
   HttpsSettings https{};
   HttpsKeys https_keys{};
+  HttpsCredentials https_credentials{};
+  std::vector<std::string>
+      failing_sites{};  // services whose last requests via the proxy all failed
   Backups backups{};
   bool operator==(const Cluster&) const = default;
 };
@@ -560,6 +563,8 @@ struct TaskStatus {
   // The task gets no new connections, and its end counts neither as a failure nor as a restart
   // attempt.
   bool interrupted = false;
+  // For a task that reloads (TaskSpec::reload_signal): the spec version that its program has read.
+  uint64_t reloaded_version = 0;
   bool operator==(const TaskStatus&) const = default;
 
   // The text of Docker's `Err`. It is for people: a decision reads `conditions`.

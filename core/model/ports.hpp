@@ -33,6 +33,11 @@ struct PortConfig {
   uint16_t published = 0;  // on the nodes; 0 in a spec: the allocator or the task's node chooses
   PublishMode mode = PublishMode::ingress;
   Ipv4 address = {};  // host mode only: the node's address to listen on; none: all
+  // If not 0, nodes relay the IPv6 clients of the service's TCP port with this number to this port
+  // instead. They first send the client's address by the PROXY protocol, with `relay_key` as proof that
+  // a node says so. Only skep's own services have such a port, and the API shows neither field.
+  uint16_t relay_for = 0;
+  std::string relay_key = {};
   auto operator<=>(const PortConfig&) const = default;
 
   Port on_node() const { return {published, protocol}; }

@@ -9,6 +9,7 @@
 #include "core/base/text.hpp"
 #include "core/model/limits.hpp"
 #include "core/requests/stack_requests.hpp"
+#include "core/rules/features.hpp"
 #include "core/rules/files.hpp"
 #include "core/rules/network_attachments.hpp"
 #include "core/rules/networks.hpp"
@@ -280,6 +281,9 @@ Result<model::StackChange> plan_rollback(const store::View& view, const std::str
                             .rollback_to = to,
                             .skips_jobs = true,
                             .services = (*found)->services};
+  std::vector<model::ServiceSpec> replaced;
+  for (const auto& entry : stack.services) replaced.push_back(*view.spec_of(*entry.second));
+  model::amend_rollback(replaced, change.services);
   for (model::ServiceSpec& spec : change.services) {
     const auto present = stack.services.find(spec.name);
     if (present == stack.services.end() || !undoes_shared_edit(view, stack, spec)) continue;

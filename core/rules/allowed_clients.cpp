@@ -27,34 +27,39 @@ Result<std::string> allowed_range(const std::string& text) {
   if (text.find('/') == std::string::npos) range += ipv6 ? "/128" : "/32";
   if (ipv6 && range.size() <= kIpv6RangeCharsMax && is_address_block(range)) return range;
   if (ipv6 && is_address_block(text.substr(0, text.find('/')))) {
-    return wrong_allow_label("has '" + text +
-                             "'; write a range such as 2001:db8::/32, or the address alone");
+    return fail(ErrorKind::invalid,
+                "has '" + text + "'; write a range such as 2001:db8::/32, or the address alone");
   }
   const std::optional<Cidr> cidr = Cidr::parse(range);
   if (!cidr) {
-    return wrong_allow_label("has '" + text +
-                             "'; expected addresses or ranges such as 192.0.2.0/24, with commas");
+    return fail(
+        ErrorKind::invalid,
+        "has '" + text + "'; expected addresses or ranges such as 192.0.2.0/24, with commas");
   }
   if (cidr->address == cidr->first()) return range;
-  return wrong_allow_label("has '" + text + "'; write " + Cidr{cidr->first(), cidr->prefix}.str() +
-                           " for the range, or " + cidr->address.str() + " for one client");
+  return fail(ErrorKind::invalid,
+              "has '" + text + "'; write " + Cidr{cidr->first(), cidr->prefix}.str() +
+                  " for the range, or " + cidr->address.str() + " for one client");
 }
 
 }  // namespace
 
+Result<std::vector<std::string>> parse_client_ranges(std::string_view list) {
+  std::set<std::string> ranges;
+  for (const std::string& text : split(list, ',')) {
+    SKEP_TRY_ASSIGN(std::string range, allowed_range(std::string(trimmed(text))));
+    ranges.insert(std::move(range));
+    if (ranges.size() > kAllowedRangesMax)
+      return fail(ErrorKind::invalid, "has more than 256 ranges; use wider ones");
+  }
+  return std::vector<std::string>(ranges.begin(), ranges.end());
+}
+
 Result<std::vector<std::string>> allowed_clients(const Labels& labels) {
   const auto label = labels.find(std::string(kAllowLabel));
   if (label == labels.end()) return std::vector<std::string>();
-  std::set<std::string> ranges;
-  for (std::string& text : split(label->second, ',')) {
-    text.erase(0, text.find_first_not_of(" \n"));
-    text.erase(text.find_last_not_of(" \n") + 1);
-    SKEP_TRY_ASSIGN(std::string range, allowed_range(text));
-    ranges.insert(std::move(range));
-    if (ranges.size() > kAllowedRangesMax)
-      return wrong_allow_label("has more than 256 ranges; use wider ones");
-  }
-  return std::vector<std::string>(ranges.begin(), ranges.end());
+  const Result<std::vector<std::string>> ranges = parse_client_ranges(label->second);
+  return ranges ? ranges : wrong_allow_label(ranges.error().message);
 }
 
 Status validate_allowed_clients(const Labels& labels, const TaskSpec& task) {

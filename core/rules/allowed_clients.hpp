@@ -21,6 +21,10 @@ namespace skep::model {
 // Example: skep.publish.allow=192.0.2.0/24,198.51.100.7
 inline constexpr std::string_view kAllowLabel = "skep.publish.allow";
 
+// Parses up to 256 addresses and ranges, with commas between them, into sorted ranges
+// ("ADDRESS/PREFIX"). Errors: invalid, with a message that lacks its subject: "has 'x'; ...".
+Result<std::vector<std::string>> parse_client_ranges(std::string_view list);
+
 // Parses the label skep.publish.allow into sorted address ranges ("ADDRESS/PREFIX"). Returns an
 // empty list if the label is absent, and an `invalid` error if it is malformed.
 Result<std::vector<std::string>> allowed_clients(const Labels& labels);

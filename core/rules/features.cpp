@@ -10,20 +10,23 @@
 namespace skep::model {
 
 const FeatureLabel* find_feature_label(std::string_view name) {
+  const FeatureLabel* parent = nullptr;
   for (const FeatureRules* feature : feature_rules()) {
     for (const FeatureLabel& label : feature->labels) {
       if (label.name == name) return &label;
+      if (label.has_sublabels && name.starts_with(label.name) && name[label.name.size()] == '.')
+        parent = &label;
     }
   }
-  return nullptr;
+  return parent;
 }
 
 std::vector<const FeatureLabel*> feature_labels_in(const Labels& service_labels) {
   std::vector<const FeatureLabel*> found;
-  for (const FeatureRules* feature : feature_rules()) {
-    for (const FeatureLabel& label : feature->labels) {
-      if (service_labels.contains(std::string(label.name))) found.push_back(&label);
-    }
+  for (auto next = service_labels.lower_bound("skep.");
+       next != service_labels.end() && next->first.starts_with("skep."); ++next) {
+    const FeatureLabel* label = find_feature_label(next->first);
+    if (label && std::ranges::count(found, label) == 0) found.push_back(label);
   }
   return found;
 }
@@ -61,6 +64,12 @@ Status features_admit(const store::View& view, const ServiceSpec& spec,
     if (feature->admit_service) SKEP_TRY(feature->admit_service(view, spec, changing));
   }
   return {};
+}
+
+void amend_rollback(std::span<const ServiceSpec> present, std::span<ServiceSpec> restored) {
+  for (const FeatureRules* feature : feature_rules()) {
+    if (feature->amend_rollback) feature->amend_rollback(present, restored);
+  }
 }
 
 Status apply_feature_request(store::Draft& draft, const FeatureRequest& request, IdSource& ids,

@@ -49,6 +49,9 @@ struct FeatureLabel {
   // Whether this value says that the data matters. The service's binds then tie it to their node,
   // and the records of its volumes outlive their node.
   bool (*guards_data)(const std::string& value) = nullptr;
+  // Whether all labels that begin with `name` and a dot belong to it too, unless they have their own
+  // FeatureLabel. A spec with any of them counts as having this label.
+  bool has_sublabels = false;
 };
 
 // A write that only its feature understands. Any manager forwards it to the leader.
@@ -75,6 +78,13 @@ struct FeatureRules {
   // in `changing` get new specs in the same request, so their present ones don't count.
   Status (*admit_service)(const store::View& view, const ServiceSpec& spec,
                           const std::set<std::string>& changing) = nullptr;
+  // Called when a rollback is about to replace the specs `present`, of a service or a stack, with
+  // `restored`. Copies what a rollback must not take away, such as a site's password.
+  void (*amend_rollback)(std::span<const ServiceSpec> present,
+                         std::span<ServiceSpec> restored) = nullptr;
+  // Appends sentences for the user who gives a service `spec`. `before` is null for a new service.
+  void (*warn)(const ServiceSpec* before, const ServiceSpec& spec,
+               std::vector<std::string>& warnings) = nullptr;
   // Creates its planner module, which runs after addresses are allocated and before tasks are
   // placed. `ids` outlives the module.
   std::unique_ptr<planner::Module> (*make_module)(IdSource& ids) = nullptr;
@@ -92,7 +102,7 @@ struct FeatureRules {
 // doesn't define it gets an empty list, from core/no_features.cpp.
 const std::vector<const FeatureRules*>& feature_rules();
 
-// The features' label of this name, or null.
+// The features' label of this name, or the one of which it is a sublabel; else null.
 const FeatureLabel* find_feature_label(std::string_view name);
 // The features' labels that are among `service_labels`.
 std::vector<const FeatureLabel*> feature_labels_in(const Labels& service_labels);
@@ -106,6 +116,8 @@ bool guards_data(const Labels& labels);
 // Asks each feature whether a service may get `spec`. See FeatureRules::admit_service.
 Status features_admit(const store::View& view, const ServiceSpec& spec,
                       const std::set<std::string>& changing = {});
+// Lets each feature amend a rollback. See FeatureRules::amend_rollback.
+void amend_rollback(std::span<const ServiceSpec> present, std::span<ServiceSpec> restored);
 // Hands `request` to its feature. Errors: the feature's; unimplemented if this program lacks it.
 Status apply_feature_request(store::Draft& draft, const FeatureRequest& request, IdSource& ids,
                              WallTime now);

@@ -29,6 +29,7 @@
 #include "core/rules/mounts.hpp"
 #include "core/rules/network_attachments.hpp"
 #include "core/rules/networks.hpp"
+#include "core/rules/system_objects.hpp"
 #include "core/rules/task_templates.hpp"
 #include "core/rules/ties.hpp"
 #include "core/templates/template.hpp"
@@ -458,7 +459,8 @@ Result<LabelSettings> parse_label_settings(const ServiceSpec& spec) {
   }
   const auto on_drain = spec.labels.find(std::string(kOnDrainLabel));
   settings.stays_on_drain = on_drain != spec.labels.end() && on_drain->second == "stay";
-  if (settings.stays_on_drain && !std::holds_alternative<Global>(spec.mode))
+  if (settings.stays_on_drain && !std::holds_alternative<Global>(spec.mode) &&
+      !is_system_name(spec.name))
     return refuse_label(*on_drain, "that needs the mode global");
   if (const auto label = spec.labels.find(std::string(kScheduleLabel));
       label != spec.labels.end()) {

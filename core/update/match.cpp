@@ -36,9 +36,9 @@ TaskSpec without_constraints_and_credentials(TaskSpec task) {
 
 // The labels of `spec` that belong to features.
 model::Labels feature_settings(const model::ServiceSpec& spec) {
-  model::Labels settings;
-  for (const model::FeatureLabel* label : model::feature_labels_in(spec.labels))
-    settings.insert(*spec.labels.find(std::string(label->name)));
+  model::Labels settings = spec.labels;
+  std::erase_if(settings,
+                [](const auto& label) { return !model::find_feature_label(label.first); });
   return settings;
 }
 

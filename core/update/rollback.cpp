@@ -10,12 +10,40 @@
 #include "core/rules/features.hpp"
 #include "core/rules/networks.hpp"
 #include "core/store/files.hpp"
+#include "core/store/tags.hpp"
 
 namespace skep::update {
+namespace {
+
+// Returns `previous` as the features amend it. They also get the other services with their labels. If
+// one of those would have to change too, the rollback is refused.
+Result<store::Row<model::ServiceSpec>> amended(const store::View& view,
+                                               const model::Service& service,
+                                               const model::ServiceSpec& previous) {
+  std::vector<model::ServiceSpec> present = {*view.spec_of(service)};
+  std::set<model::ServiceId> seen = {service.id};
+  for (const model::FeatureLabel* label : model::feature_labels_in(view.spec_of(service)->labels)) {
+    for (const auto& other : view.tagged<model::Service>(store::label_tag(label->name))) {
+      if (label->has_sublabels && seen.insert(other->id).second)
+        present.push_back(*view.spec_of(*other));
+    }
+  }
+  std::vector<model::ServiceSpec> restored = present;
+  restored[0] = previous;
+  model::amend_rollback(present, restored);
+  for (size_t i = 1; i < present.size(); ++i) {
+    if (restored[i].labels != present[i].labels)
+      return fail(ErrorKind::conflict, "the rollback would take away the rules that protect " +
+                                           present[i].name + "; first give that service its own");
+  }
+  return std::make_shared<model::ServiceSpec>(std::move(restored[0]));
+}
+
+}  // namespace
 
 Status roll_back(store::Draft& draft, const model::Service& service, Afterwards afterwards,
                  std::string message) {
-  const store::Row<model::ServiceSpec> previous =
+  store::Row<model::ServiceSpec> previous =
       service.previous_spec_version == 0 ? nullptr
                                          : draft.spec({service.id, service.previous_spec_version});
   if (!previous) {
@@ -23,6 +51,7 @@ Status roll_back(store::Draft& draft, const model::Service& service, Afterwards 
                 "service " + service.name +
                     " does not have a previous spec; change it with `skep service update`");
   }
+  SKEP_TRY_ASSIGN(previous, amended(draft, service, *previous));
   for (const model::NetworkId network : model::overlays_of(previous->task)) {
     if (draft.network(network)) continue;
     return fail(ErrorKind::not_found, "network " + network.str() +

@@ -8,8 +8,10 @@
 //
 // skepd sends these messages on the control socket (base/link.hpp). ID is a socket's inode number.
 //
-//   hold ID [TARGET CIDR...]   Keep the attached socket. Clients of an IPv6 socket that are in
-//                              these ranges are relayed to the same port at TARGET (IPv4).
+//   hold ID [TARGET PORT [KEY] CIDR...]
+//                              Keep the attached socket. Clients of an IPv6 socket that are in
+//                              these ranges are relayed to TARGET (IPv4): to the same port if PORT
+//                              is 0, and otherwise to PORT, with a PROXY header that has KEY.
 //   drop ID                    Close it.
 //   sync                       Reply "done PROGRAM", with this executable's file_identity().
 //   list                       Send one message "socket" for each socket, then reply as to sync.
@@ -113,13 +115,14 @@ class PortKeeper {
     return true;
   }
 
-  // Parses the arguments "TARGET CIDR..." of a `hold` command: the address to relay to, and the
-  // allowed clients. skepd has validated them, so parsing just stops at a malformed word.
+  // Parses the arguments of a `hold` command that follow the ID.
+  // skepd has validated them, so parsing just stops at a malformed word.
   static Relay::Rule read_rule(std::istream& words) {
     Relay::Rule rule;
     boost::system::error_code error;
     std::string word;
     if (words >> word) rule.target = asio::ip::make_address_v4(word, error);
+    if (words >> rule.proxy_port && rule.proxy_port != 0) words >> rule.proxy_key;
     while (!error && words >> word) {
       const asio::ip::network_v6 range = asio::ip::make_network_v6(word, error);
       if (!error) rule.clients.push_back(range);

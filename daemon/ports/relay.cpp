@@ -67,6 +67,21 @@ Descriptor connect_to(const ip::udp::endpoint& target, int type) {
   return socket;
 }
 
+// The header of the PROXY protocol, version 2, for a TCP client of `port`. The address that the
+// client has called is left as zero.
+std::string proxy_header(const ip::udp::endpoint& client, uint16_t port, const std::string& key) {
+  const auto two_bytes = [](size_t number) {
+    return std::string{static_cast<char>(number >> 8), static_cast<char>(number)};
+  };
+  constexpr std::string_view kStart{"\r\n\r\n\0\r\nQUIT\n\x21\x21", 14};  // TCP over IPv6
+  constexpr char kUniqueIdType = 5;
+  const ip::address_v6::bytes_type source = client.address().to_v6().to_bytes();
+  const std::string body = std::string(source.begin(), source.end()) + std::string(16, '\0') +
+                           two_bytes(client.port()) + two_bytes(port) + kUniqueIdType +
+                           two_bytes(key.size()) + key;
+  return std::string(kStart) + two_bytes(body.size()) + body;
+}
+
 // A msghdr for a UDP datagram, with the client's address and the local address that the client sent
 // to. A reply must name that local address as its source, or the kernel may pick another one
 // (libnetwork issue 1729). Don't copy it: it holds pointers to its own members.
@@ -132,7 +147,9 @@ void start(const asio::any_io_executor& loop, asio::awaitable<void> work) {
 struct Relay::Port {
   explicit Port(Watched own) : socket(std::move(own)) {}
 
-  Endpoint target() const { return Endpoint(rule.target, number); }
+  Endpoint target() const {
+    return Endpoint(rule.target, rule.proxy_port ? rule.proxy_port : number);
+  }
   bool admits(const Endpoint& client) const {
     const ip::address_v6 address(client.address().to_v6().to_bytes());  // without its scope
     return std::ranges::any_of(rule.clients, [&](const ip::network_v6& range) {
@@ -241,8 +258,12 @@ asio::awaitable<void> Relay::serve(std::shared_ptr<Connection> connection) {
   const Port& port = *connection->port;
   if (port.socket.is_open() && port.admits(connection->peer) && connection->has_room())
     server = watch(loop_, connect_to(port.target(), SOCK_STREAM));
+  const std::string header =
+      port.rule.proxy_port ? proxy_header(connection->peer, port.number, port.rule.proxy_key) : "";
   const bool answered = co_await ready(server, Watched::wait_write);
-  if (!answered || option_of(server.native_handle(), SO_ERROR) != 0) {
+  if (!answered || option_of(server.native_handle(), SO_ERROR) != 0 ||
+      ::send(server.native_handle(), header.data(), header.size(), MSG_NOSIGNAL) !=
+          std::ssize(header)) {
     connection->reset();
     co_return;
   }

@@ -38,6 +38,9 @@ class Relay {
   struct Rule {
     boost::asio::ip::address_v4 target;
     std::vector<boost::asio::ip::network_v6> clients;
+    // If not 0, TCP clients go to this port, and are announced by the PROXY protocol, version 2.
+    uint16_t proxy_port = 0;
+    std::string proxy_key;  // sent as the connection's "unique ID"; up to 128 bytes
   };
 
   // The object must outlive the loop's run.

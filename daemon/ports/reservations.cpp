@@ -358,6 +358,12 @@ class SocketTable {
     state.settled = state.strangers.empty();
     bind_all(port, state, any4, ipv4);
     if (!has_relay || !state.has_ipv4()) ipv6.clear();  // its clients would wait in vain
+    // The same holds if another program has the port to which they are relayed. It mustn't get the key.
+    const auto relay = ports_.find(model::Port{state.wanted->relay_port});
+    if (relay != ports_.end() && !relay->second.strangers.empty()) {
+      ipv6.clear();
+      state.settled = false;
+    }
     bind_all(port, state, any6, ipv6);
     for (auto& [address, socket] : state.sockets) {
       std::string text = "hold " + std::to_string(socket.inode);
@@ -367,6 +373,8 @@ class SocketTable {
         // clients only, and the relay would expose it.
         const Address& target = state.sockets.begin()->first;
         text += " " + (target.is_unspecified() ? "127.0.0.1" : target.to_string());
+        text += " " + std::to_string(state.wanted->relay_port);
+        if (state.wanted->relay_port != 0) text += " " + state.wanted->relay_key;
         for (const std::string& range : state.wanted->ipv6_clients) text += " " + range;
       }
       if (std::exchange(socket.told, text) != text) keeper_.tell(text, socket.descriptor.get());

@@ -30,6 +30,9 @@ namespace skep::ports {
 struct Wanted {
   model::Ipv4 address = {};  // the port's only address on the node; unset: all, IPv6 too
   std::vector<std::string> ipv6_clients = {"::/0"};  // CIDRs
+  // If not 0, IPv6 clients go to this port, with the PROXY protocol (model::PortConfig::relay_for).
+  uint16_t relay_port = 0;
+  std::string relay_key = {};
   bool operator==(const Wanted&) const = default;
 };
 using WantedPorts = std::map<model::Port, Wanted>;

@@ -5,14 +5,18 @@ Both run the same program as a service with a published port, in front of the sa
 configuration names those tasks' addresses, and reuses its connections to them without limit. wrk asks for a 1 KB page
 over 64 lasting TLS connections, and the proxies take turns.
 
+It also compares a site that has a password and a list of clients with the plain one, and the plain one during a flood of
+wrong passwords from one client with itself. The password's hash has the cost 10.
+
 SPDX-License-Identifier: Apache-2.0
 """
 import argparse
+import base64
 import re
 import statistics
 import sys
 
-from harness import FROM_OUTSIDE, TREE, node1, run
+from harness import FROM_OUTSIDE, TREE, background, node1, run
 from measuring import isolate, machine, start_cluster
 from sites import Sites
 
@@ -39,7 +43,9 @@ def start_proxies():
     sites = Sites()
     images.push("nginx", files={"/etc/nginx/conf.d/default.conf": NGINX})
     node1.skep("network create -d overlay site")
-    node1.skep("service create --name site --replicas 2 --network site --label skep.https=site.test nginx")
+    node1.skep("secret create users -", input=run("htpasswd", "-nBbC10", "ann", "secret"))
+    node1.skep("service create --name site --replicas 2 --network site --secret users -l skep.https=site.test,locked.test",
+               "-lskep.https.users@locked.test=users", "-lskep.https.allow@locked.test=192.0.2.0/24,10.77.0.0/24", "nginx")
     sites.wait_for("site.test")
     addresses = [task["NetworksAttachments"][0]["Addresses"][0].split("/")[0] for task in node1.running("site")]
     node1.skep("config create cfg -", input=BY_HAND + "".join(f"  server {one} {one}:80\n" for one in addresses))
@@ -47,14 +53,25 @@ def start_proxies():
     node1.docker("tag skep-system/haproxy:shipped by-hand")
     node1.skep("service create --name by-hand --network site -p 8443:8443 --config cfg --secret pem by-hand haproxy -W -db -f /cfg")
     # wrk takes the name for TLS from its URL. The mount is in the namespace of isolate().
-    (node1.folder / "hosts").write_text(f"{node1.address} site.test\n")
+    (node1.folder / "hosts").write_text(f"{node1.address} site.test locked.test\n")
     run("mount", "--bind", node1.folder / "hosts", "/etc/hosts")
 
 
-def rate(port, seconds):
-    report = run(*FROM_OUTSIDE, "wrk", "-t1", "-c64", f"-d{seconds}", "--timeout=10", f"https://site.test:{port}/")
+def wrk(url, seconds, password=None):
+    login = ["-H", "Authorization: Basic " + base64.b64encode(f"ann:{password}".encode()).decode()] if password else []
+    return *FROM_OUTSIDE, "wrk", "-t1", "-c64", f"-d{seconds}", "--timeout=10", *login, url
+
+
+def rate(url, seconds, password=None):
+    report = run(*wrk(url, seconds, password))
     assert "Non-2xx" not in report and "Socket errors" not in report, report
     return float(re.search(r"Requests/sec: *(\S+)", report)[1])
+
+
+def rate_in_flood(url, seconds):
+    """The flood lasts no longer than the measurement, so that includes the first hashes, after which a client must wait."""
+    with background(*wrk("https://locked.test/", seconds, "wrong"), output="/dev/null"):
+        return rate(url, seconds)
 
 
 parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
@@ -64,8 +81,12 @@ options = parser.parse_args()
 isolate()
 start_cluster(1)
 start_proxies()
-rounds = [(rate(443, options.seconds), rate(8443, options.seconds)) for _ in range(options.rounds)]
+PLAIN, seconds = "https://site.test/", options.seconds
+rounds = [{"by hand": rate("https://site.test:8443/", seconds), "with a password": rate("https://locked.test/", seconds, "secret"),
+           "skep.https": rate(PLAIN, seconds), "during a flood": rate_in_flood(PLAIN, seconds)} for _ in range(options.rounds)]
 print(machine())
-for name, rates in zip(("skep.https", "by hand"), zip(*rounds)):
+for name in rounds[0]:
+    rates = [one[name] for one in rounds]
     print(f"{name:18} {statistics.median(rates):8.0f} requests a second ({min(rates):.0f}-{max(rates):.0f})")
-print(f"{'ratio (goal 0.9)':18} {statistics.median(ours / theirs for ours, theirs in rounds):8.2f}")
+for name, base in ("skep.https", "by hand"), ("with a password", "skep.https"), ("during a flood", "skep.https"):
+    print(f"{name} / {base} (goal 0.9): {statistics.median(one[name] / one[base] for one in rounds):.2f}")

@@ -9,6 +9,11 @@
 //   https import NAME,NAME LIFE     and `renew NAME`, `rm NAME`: as the commands of `skep https`
 //   https clock DURATION            from now on the leader's clock is ahead by so much
 //   https rows                      erases the useless certificates, and counts what is left
+//   https dns DOMAIN                adds a domain for DNS-01
+//   https steps                     the leader begins and fails the orders by DNS-01 that it should
+//   https rules                     shows each location with its rules
+//
+// A service's settings may include `https.RULE=VALUE`, and `https.RULE` to remove that label.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -17,10 +22,20 @@
 #include "core/base/text.hpp"
 #include "core/base/units.hpp"
 #include "features/https/rules/certificates.hpp"
+#include "features/https/rules/dns_orders.hpp"
 #include "features/https/rules/names.hpp"
 #include "tests/unit/planner/world.hpp"
 
 namespace skep::script {
+
+// Returns false if `word` is no such setting.
+inline bool set_https_rule(model::ServiceSpec& spec, const std::string& word) {
+  if (!word.starts_with("https.")) return false;
+  const size_t equals = word.find('=');
+  spec.labels.erase("skep." + word.substr(0, equals));
+  if (equals != word.npos) spec.labels["skep." + word.substr(0, equals)] = word.substr(equals + 1);
+  return true;
+}
 
 class HttpsScript {
  public:
@@ -35,6 +50,8 @@ class HttpsScript {
     }
     const model::WallTime now = world.now() + ahead_;
     if (verb == "rows") return count_rows(world, now);
+    if (verb == "rules") return show_rules(world);
+    if (verb == "steps") return take_dns_steps(world, now);
     if (const Status done = act(world, verb, name, more); !done)
       return "error: " + done.error().message + "\n";
     std::string text;
@@ -43,7 +60,8 @@ class HttpsScript {
       for (const https::Route& to : one.routes)
         text += " " + to.service->name + ":" + std::to_string(to.port) + to.path;
       text += " " + std::string(one.state) + (one.issuer.empty() ? "" : " " + one.issuer);
-      if (https::due_hosts(world.store(), now).contains(one.name)) text += " DUE";
+      const std::string ordered = https::ordered_name(world.store().cluster()->https, one.name);
+      if (https::due_hosts(world.store(), now).contains(ordered)) text += " DUE";
       text += (one.problem.empty() ? "" : ": " + one.problem) + "\n";
     }
     return text;
@@ -63,6 +81,11 @@ class HttpsScript {
     if (verb == "setup") {
       change.settings.directory = name;
       if (!more.empty()) change.settings.private_domains.push_back(more);
+    } else if (verb == "dns") {
+      change.settings = world.store().cluster()->https;
+      change.settings.dns_domains.push_back(name);
+      change.settings.dns_provider = change.settings.dns_image = "any";
+      change.settings.email = "a@b.test";
     } else if (verb == "issue" || verb == "import") {
       change.kind = Kind::store;
       change.hosts = model::split(name, ',');
@@ -79,11 +102,49 @@ class HttpsScript {
     return world.ask(https::apply_change, change, world.ids(), now);
   }
 
+  static std::string show_rules(test::World& world) {
+    std::string text;
+    for (const https::Location& at : https::locations(world.store())) {
+      const https::SiteRules& rules = at.rules;
+      text += at.route.host + at.path + " " + at.route.service->name;
+      const auto add = [&](const std::string& what, const std::string& value) {
+        if (!value.empty()) text += " " + what + "=" + value;
+      };
+      add("allow", model::join(rules.access.allow, ","));
+      add("login", at.login ? at.login->name : "");
+      add("hsts", rules.hsts_s > 0 ? std::to_string(rules.hsts_s) : "");
+      add("redirect", rules.redirect);
+      add("strip", rules.stripped);
+      for (const auto& [name, value] : rules.headers) add(name, value);
+      text += (at.problem.empty() ? "" : ": " + at.problem) + "\n";
+    }
+    return text;
+  }
+
+  static std::string take_dns_steps(test::World& world, model::WallTime now) {
+    using Kind = model::HttpsChange::Kind;
+    std::string text;
+    for (const https::DnsStep& step : https::dns_steps(world.store(), now)) {
+      const bool begins = step.kind == https::DnsStep::Kind::begin;
+      const model::HttpsChange change{.kind = begins ? Kind::begin_dns : Kind::fail_dns,
+                                      .name = step.name,
+                                      .request_pem = "request",
+                                      .problem = step.problem,
+                                      .pem = "key"};
+      const Status done = world.ask(https::apply_change, change, world.ids(), now);
+      text += (begins ? "begin " : "end ") + step.name + " " + test::message_of(done) + "\n";
+    }
+    size_t jobs = 0;
+    world.store().each_service([&](const auto& service) { jobs += service->job.has_value(); });
+    return text + std::to_string(jobs) + " jobs, " + count_rows(world, now);
+  }
+
   static std::string count_rows(test::World& world, model::WallTime now) {
     world.ask(https::erase_useless, now);
     size_t rows = 0, secrets = 0;
     world.store().each<model::Certificate>([&](const auto&) { ++rows; });
-    world.store().each<model::Secret>([&](const auto&) { ++secrets; });
+    world.store().each<model::Secret>(
+        [&](const auto& one) { secrets += !one->spec.name.ends_with("users.cfg"); });
     return std::to_string(rows) + " rows, " + std::to_string(secrets) + " secrets\n";
   }
 

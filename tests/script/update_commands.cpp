@@ -298,6 +298,7 @@ class UpdateScript {
     std::string word;
     while (words >> word) {
       const size_t equals = word.find('=');
+      if (set_https_rule(spec, word)) continue;
       const auto setting = kSettings.find(word.substr(0, equals));
       if (setting == kSettings.end()) return "no setting " + word;
       setting->second(spec, word.substr(equals + 1));

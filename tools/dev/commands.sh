@@ -37,7 +37,7 @@ bench() {
     ! grep -q compare_with_swarm "tests/bench/bench_$name.py" || fetch_dockerd
     ! grep -q sftp_repository "tests/bench/bench_$name.py" || fetch_sshd
     ! grep -q 'import Browser' "tests/bench/bench_$name.py" || install_missing "$browser_packages"
-    ! grep -qw wrk "tests/bench/bench_$name.py" || install_missing 'load over HTTPS: wrk'
+    ! grep -qw wrk "tests/bench/bench_$name.py" || install_missing 'load over HTTPS, with a password: wrk apache2-utils'
     ! grep -q '^import images' "tests/bench/bench_$name.py" || python3 tests/support/apps/base_layer.py
     [[ ! -d tests/bench/$name ]] || build "tests/bench/$name/all"
     as_root "${wrapper[@]}" env PYTHONPATH=tests/support/nodes:tests/bench/scale /usr/bin/python3 "tests/bench/bench_$name.py" "$@"

@@ -67,6 +67,7 @@ backups as stock tar reads and writes them: zstd
 skep over ssh, and the libraries of the unpacked sshd: openssh-client libwrap0
 certificates as a client reads them: openssl
 a CA that speaks ACME: pebble
+the passwords of a site: apache2-utils
 encrypted networks on a kernel without WireGuard: wireguard-go
 macvlan and ipvlan networks: containernetworking-plugins
 "
@@ -74,6 +75,7 @@ client_packages='
 the Engine API as Python and Ansible speak it: python3-docker
 Compose 1.29: docker-compose
 '
+dns_packages='certificates by DNS-01: lego knot'
 ceph_packages='volumes that follow their task: ceph-mon ceph-osd ceph-common rbd-fuse e2fsprogs'
 browser_packages='the page in a browser: chromium chromium-driver python3-selenium'
 site_packages='the manual as a site: mkdocs mkdocs-material python3-pymdownx python3-pygments'
@@ -168,7 +170,7 @@ refuse_new_headers() {
 To accept that, run \`sudo apt-get install --only-upgrade $headers\`, and repeat the command."
 }
 
-# Debian starts the services of containerd, docker-registry and Ceph on installation. The playground runs its own, so a
+# Debian starts the services of containerd, docker-registry, Knot and Ceph on installation. The playground runs its own, so a
 # temporary policy-rc.d prevents that. An existing policy-rc.d is left in place. The servers that this installation
 # has enabled for the next boot are disabled again.
 install_without_starting() {
@@ -193,7 +195,7 @@ install_without_starting() {
 
 # The links by which systemd would start, at each boot, the servers that only our tests run.
 enabled_servers() {
-  compgen -G '/etc/systemd/system/*.wants/*' | grep -E '/(ceph|rbdmap|docker-registry|lvm2|blk-avail|dm-event|nvm|smart)[^/]*$' || true
+  compgen -G '/etc/systemd/system/*.wants/*' | grep -E '/(ceph|rbdmap|docker-registry|knot|lvm2|blk-avail|dm-event|nvm|smart)[^/]*$' || true
 }
 
 # unpack PACKAGE FOLDER: puts the package's files into out/FOLDER, without its dependencies. Installs nothing.

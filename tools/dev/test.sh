@@ -53,7 +53,7 @@ run_tests() {
 usual_tests() {
   local all=$1 later_tiers='endurance|release'
   [[ -z $all ]] || later_tiers=release
-  later_packages=$node_test_packages$browser_packages${all:+$client_packages$ceph_packages} build
+  later_packages=$node_test_packages$browser_packages${all:+$client_packages$dns_packages$'\n'$ceph_packages} build
   begin_tests
   fetch_docker_client
   fetch_sshd
@@ -71,6 +71,7 @@ usual_tests() {
     fetch_crun
     fetch_builders
     fetch_prometheus
+    fetch_peer oauth2-proxy oauth2-proxy=7
     fetch_peer seaweedfs seaweedfs=4 weed
     python3 -B tests/support/apps/more_images.py
     install_missing "$site_packages"

@@ -9,6 +9,7 @@
 #include "core/model/codec/enums.hpp"
 #include "core/model/codec/fields.hpp"
 #include "core/model/codec/file.pb.h"
+#include "core/model/codec/https_tables.hpp"
 #include "core/model/codec/network.pb.h"
 #include "core/model/codec/required_level.hpp"
 #include "core/model/codec/stack.pb.h"
@@ -83,6 +84,8 @@ void fields(auto& visit, Is<model::PortConfig> auto& value) {
   SKEP_FIELD(target);
   SKEP_FIELD(mode);
   SKEP_FIELD(address);  // in a service, its label determines the feature level
+  SKEP_FIELD(relay_for);
+  SKEP_FIELD(relay_key);
   model::Port published{value.published, value.protocol};
   visit(published, SKEP_WIRE(published));
   if constexpr (kReads<decltype(visit)>) {
@@ -151,56 +154,6 @@ void fields(auto& visit, Is<model::StoredImage> auto& value) {
   SKEP_FIELD(extends);
 }
 
-void fields(auto& visit, Is<model::HttpsSettings> auto& value) {
-  SKEP_FIELD(directory);
-  SKEP_FIELD(directory_ca);
-  SKEP_FIELD(email);
-  SKEP_FIELD(skip_check);
-  SKEP_FIELD(private_domains);
-  SKEP_FIELD(image);
-  SKEP_FIELD(entry_nodes);
-}
-
-void fields(auto& visit, Is<model::HttpsKeys> auto& value) {
-  SKEP_FIELD(account_key_pem);
-  SKEP_FIELD(thumbprint);
-  SKEP_FIELD(root_pem);
-  SKEP_FIELD(root_key_pem);
-}
-
-void fields(auto& visit, Is<model::Certificate> auto& value) {
-  SKEP_FIELD(id);
-  SKEP_FIELD(meta);
-  SKEP_FIELD(hosts);
-  SKEP_FIELD(issuer);
-  SKEP_FIELD_AS(not_before, not_before_unix_ns);
-  SKEP_FIELD_AS(not_after, not_after_unix_ns);
-  SKEP_FIELD_AS(stored_at, stored_at_unix_ns);
-  SKEP_FIELD_AS(ordered_at, ordered_at_unix_ns);
-  SKEP_FIELD(orders);
-  SKEP_FIELD(renewal_asked);
-  SKEP_FIELD(problem);
-  visit(OrNone{value.secret}, SKEP_WIRE(secret));
-}
-
-template <>
-Status check(const model::Certificate& value) {
-  if (value.hosts.empty()) return fail(ErrorKind::invalid, "hosts: there is none");
-  return {};
-}
-
-void fields(auto& visit, Is<model::HttpsChange> auto& value) {
-  SKEP_FIELD(kind);
-  SKEP_FIELD(settings);
-  SKEP_FIELD(keys);
-  SKEP_FIELD(name);
-  SKEP_FIELD(hosts);
-  SKEP_FIELD(issuer);
-  SKEP_FIELD_AS(not_before, not_before_unix_ns);
-  SKEP_FIELD_AS(not_after, not_after_unix_ns);
-  SKEP_FIELD(pem);
-}
-
 void fields(auto& visit, Is<model::Cluster> auto& value) {
   SKEP_FIELD(id);
   SKEP_FIELD(meta);
@@ -223,6 +176,8 @@ void fields(auto& visit, Is<model::Cluster> auto& value) {
   SKEP_FIELD(user_root_key_pem);
   SKEP_FIELD(https);
   SKEP_FIELD(https_keys);
+  SKEP_FIELD(https_credentials);
+  SKEP_FIELD(failing_sites);
   SKEP_FIELD(backups);
   SKEP_FIELD(images);
   SKEP_FIELD(feature_level);
@@ -660,6 +615,7 @@ void fields(auto& visit, Is<model::TaskStatus> auto& value) {
   SKEP_FIELD(nonlocal_volumes);
   SKEP_FIELD(anonymous_volumes);
   SKEP_FIELD(unwritten_folders);
+  SKEP_FIELD(reloaded_version);
   SKEP_FIELD(health_checked);
   SKEP_FIELD(interrupted);
   SKEP_FIELD(host_ports);

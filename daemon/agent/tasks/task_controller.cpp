@@ -526,7 +526,10 @@ asio::awaitable<void> TaskController::reload_step() {
   conditions.clear(ConditionKind::reload_failed);
   conditions.clear(ConditionKind::reload_rejected);
   if (!done) conditions.set({kind, "can't apply a change: " + done.error().message});
-  if (std::exchange(stored_.status.conditions, conditions) != conditions) publish_status();
+  const bool is_newer =
+      std::exchange(stored_.status.reloaded_version, reloaded_version_) != reloaded_version_;
+  if (std::exchange(stored_.status.conditions, conditions) != conditions || is_newer)
+    publish_status();
   if (done) {
     delay_.reset();
   } else {

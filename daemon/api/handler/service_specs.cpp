@@ -9,6 +9,7 @@
 #include "core/base/text.hpp"
 #include "core/model/stack.hpp"
 #include "core/rules/docker_paths.hpp"
+#include "core/rules/features.hpp"
 #include "core/rules/host_grants.hpp"
 #include "core/rules/image_reference.hpp"
 #include "core/rules/local_volumes.hpp"
@@ -167,9 +168,24 @@ Status keep_data_settings(model::ServiceSpec& spec, const model::ServiceSpec& be
   return check_folder_volumes(before.task.container, spec.task.container);
 }
 
+void warn_of_kept_labels(const model::ServiceSpec& previous, const model::ServiceSpec& amended,
+                         std::vector<std::string>& warnings) {
+  model::Labels changed;
+  std::ranges::set_symmetric_difference(previous.labels, amended.labels,
+                                        std::inserter(changed, changed.end()));
+  std::string names;
+  for (const auto& label : changed) model::append_item(names, ", ", label.first);
+  if (!names.empty())
+    warnings.push_back("the rollback doesn't take back what protects " + previous.name + " (" +
+                       names + "); change that with a deploy or `skep service update`");
+}
+
 std::vector<std::string> rollback_warnings(const model::ServiceSpec& present,
                                            model::ServiceSpec previous) {
   std::vector<std::string> warnings;
+  model::ServiceSpec amended = previous;
+  model::amend_rollback({&present, 1}, {&amended, 1});
+  warn_of_kept_labels(previous, amended, warnings);
   warn_of_anonymous_volumes(present, previous, warnings);
   if (const std::string lost = restore_data_labels(previous, present); !lost.empty()) {
     warnings.push_back("the rollback removes " + lost + " from " + present.name +
@@ -204,6 +220,9 @@ Status settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,
   if (before) warn_of_anonymous_volumes(*before, spec, warnings);
   for (std::string& one : model::service_warnings(spec, store::local_in(store)))
     warnings.push_back(std::move(one));
+  for (const model::FeatureRules* feature : model::feature_rules()) {
+    if (feature->warn) feature->warn(before, spec, warnings);
+  }
   return {};
 }
 

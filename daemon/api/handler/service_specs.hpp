@@ -42,7 +42,11 @@ Status may_steer_group(const model::Principal& principal, const store::View& sto
 Status keep_data_settings(model::ServiceSpec& spec, const model::ServiceSpec& before,
                           std::vector<std::string>& warnings);
 
-// Returns warnings about data that tasks may lose in a rollback from `present` to `previous`.
+// Appends a warning if model::amend_rollback() has made `amended` differ from `previous` in its labels.
+void warn_of_kept_labels(const model::ServiceSpec& previous, const model::ServiceSpec& amended,
+                         std::vector<std::string>& warnings);
+
+// Returns warnings about kept labels, and data that tasks may lose, in a rollback from `present` to `previous`.
 std::vector<std::string> rollback_warnings(const model::ServiceSpec& present,
                                            model::ServiceSpec previous);
 

@@ -409,7 +409,12 @@ Answer roll_back_stack(Context& context, const Request& request, Exchange&) {
       return fail(
           ErrorKind::conflict,
           "stack " + name + " was deployed again in the meantime; see `skep stack history`");
-    return preview_change(store, request.principal, std::move(change), {});
+    std::vector<std::string> warnings;
+    for (const auto& revision : requests::read_stack(store, name).revisions) {
+      for (size_t i = 0; revision->number == change.rollback_to && i < change.services.size(); ++i)
+        warn_of_kept_labels(revision->services[i], change.services[i], warnings);
+    }
+    return preview_change(store, request.principal, std::move(change), warnings);
   };
   co_return co_await switch_stack(context, request, plan);
 }

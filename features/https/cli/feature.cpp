@@ -15,6 +15,7 @@
 #include "cli/output/converge.hpp"
 #include "cli/output/listing.hpp"
 #include "cli/output/terminal.hpp"
+#include "core/base/text.hpp"
 #include "features/https/rules/label.hpp"
 #include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
@@ -26,17 +27,59 @@ using namespace cli;
 
 constexpr char kHttpsPath[] = "/skep/v1/https";
 constexpr char kCertificatesPath[] = "/skep/v1/https/certificates";
+constexpr char kOpenAccess[] = "everybody";
 constexpr model::Nanoseconds kPendingNamesWaitMax = std::chrono::seconds(30);  // for a usual order
 
+struct SetupOptions {
+  std::optional<bool> agrees, skip_check, proxy_protocol;
+  std::optional<std::string> email, directory, directory_ca, image, dns, dns_keys, dns_image,
+      eab_id, eab_key;
+  Strings private_domains, entry_nodes, trusted, dns_domains, dns_resolvers;
+};
+
+// The body of POST /skep/v1/https/settings, with the settings that the user has named.
+Result<Json> named_settings(SetupOptions options) {
+  Json body = Json::object();
+  for (const auto& [key, flag] : {std::pair("AgreeTOS", options.agrees),
+                                  {"SkipCheck", options.skip_check},
+                                  {"ProxyProtocol", options.proxy_protocol}}) {
+    if (flag) body[key] = *flag;
+  }
+  for (const auto& [key, text] : {std::pair("Email", options.email),
+                                  {"Directory", options.directory},
+                                  {"Image", options.image},
+                                  {"DNSProvider", options.dns},
+                                  {"DNSImage", options.dns_image},
+                                  {"EABKeyID", options.eab_id}}) {
+    if (text) body[key] = *text;
+  }
+  for (const auto& [key, file] : {std::pair("DirectoryCA", options.directory_ca),
+                                  {"DNSKeys", options.dns_keys},
+                                  {"EABKey", options.eab_key}}) {
+    if (!file) continue;
+    SKEP_TRY_ASSIGN(const std::string text, file->empty() ? std::string() : os::read_file(*file));
+    body[key] = std::string(model::trimmed(text));
+  }
+  // A CDN publishes its ranges one to a line.
+  if (!options.trusted.empty())
+    options.trusted =
+        model::split(model::replace_all(model::join(options.trusted, ","), "\n", ","), ',');
+  for (auto [key, list] : {std::pair("PrivateDomains", options.private_domains),
+                           {"EntryNodes", options.entry_nodes},
+                           {"Trust", options.trusted},
+                           {"DNSDomains", options.dns_domains},
+                           {"DNSResolvers", options.dns_resolvers}}) {
+    if (std::erase(list, "") > 0 || !list.empty()) body[key] = list;
+  }
+  if (body.empty())
+    return fail(ErrorKind::invalid, "name a setting; for Let's Encrypt, --agree-tos is enough");
+  return body;
+}
+
 void add_https_setup(const Command& group, const Daemon& daemon) {
-  struct Options {
-    std::optional<bool> agrees, skip_check;
-    std::optional<std::string> email, directory, directory_ca, image;
-    Strings private_domains, entry_nodes;
-  };
   const Command command =
       group.command("setup", "Set the ACME account, or change the settings that you name");
-  Options& options = command.own<Options>();
+  SetupOptions& options = command.own<SetupOptions>();
   command.flag("--agree-tos", options.agrees, "Accept the CA's terms of service");
   command.text("--email", options.email, "string", "The address at which the CA can reach you");
   command.text("--directory", options.directory, "url", "The ACME CA (default Let's Encrypt)");
@@ -49,27 +92,54 @@ void add_https_setup(const Command& group, const Daemon& daemon) {
   command.list("--entry-nodes", options.entry_nodes, "list",
                "A constraint for the nodes that run the proxy (default: the managers)");
   command.text("--image", options.image, "string", "Another image of HAProxy for the proxy");
+  command.list("--trust", options.trusted, "list",
+               "The addresses of a CDN or load balancer, whose word on a visitor's address counts");
+  command.flag(
+      "--proxy-protocol", options.proxy_protocol,
+      "Expect the PROXY protocol from the addresses in --trust, instead of X-Forwarded-For");
+  command.text("--dns", options.dns, "provider",
+               "lego's name for your DNS provider, for the challenge DNS-01");
+  command.text("--dns-keys", options.dns_keys, "file",
+               "The DNS provider's variables, as lines of NAME=VALUE");
+  command.list("--dns-domain", options.dns_domains, "list",
+               "A domain whose names DNS-01 proves; those of *.DOMAIN share one certificate");
+  command.list("--dns-resolver", options.dns_resolvers, "list",
+               "A resolver that sees the public DNS, if the managers' doesn't");
+  command.text("--dns-image", options.dns_image, "string", "Another image of lego");
+  command.text("--eab-id", options.eab_id, "string",
+               "The key ID of the CA's external account binding");
+  command.text("--eab-key-file", options.eab_key, "file",
+               "The HMAC key of the CA's external account binding");
   command.run([&](const Strings&) -> Result<int> {
-    Json body = Json::object();
-    if (options.agrees) body["AgreeTOS"] = *options.agrees;
-    if (options.skip_check) body["SkipCheck"] = *options.skip_check;
-    if (options.email) body["Email"] = *options.email;
-    if (options.directory) body["Directory"] = *options.directory;
-    if (options.image) body["Image"] = *options.image;
-    if (options.directory_ca == "") {
-      body["DirectoryCA"] = "";
-    } else if (options.directory_ca) {
-      SKEP_TRY_ASSIGN(body["DirectoryCA"], os::read_file(*options.directory_ca));
-    }
-    for (auto [key, list] : {std::pair("PrivateDomains", options.private_domains),
-                             std::pair("EntryNodes", options.entry_nodes)}) {
-      if (std::erase(list, "") > 0 || !list.empty()) body[key] = list;
-    }
-    if (body.empty())
-      return fail(ErrorKind::invalid, "name a setting; for Let's Encrypt, --agree-tos is enough");
+    SKEP_TRY_ASSIGN(const Json body, named_settings(options));
     SKEP_TRY(daemon.post(std::string(kHttpsPath) + "/settings", body));
     std::puts("Saved. `skep https ls` shows the names of the services with the label skep.https.");
     return 0;
+  });
+}
+
+// Says who may reach a name, as in "everybody; /admin: password". Empty for a name without a service.
+std::string access_text(const Json& name) {
+  std::string text;
+  for (const Json& at : array_at(name, "/Access")) {
+    Strings checks;
+    if (const Json& allow = array_at(at, "/Allow"); !allow.empty())
+      checks.push_back(allow.size() == 1 ? text_at(allow[0], "")
+                                         : fmt::format("{} ranges", allow.size()));
+    if (flag_at(at, "/Password")) checks.emplace_back("password");
+    if (!text_at(at, "/Login").empty()) checks.push_back("login at " + text_at(at, "/Login"));
+    const std::string path = text_at(at, "/Path");
+    model::append_item(text, "; ",
+                       (path.empty() ? "" : path + ": ") +
+                           (checks.empty() ? kOpenAccess : model::join(checks, " and ")));
+  }
+  return text;
+}
+
+bool is_protected(const Json& name) {
+  return std::ranges::any_of(array_at(name, "/Access"), [](const Json& at) {
+    return !array_at(at, "/Allow").empty() || flag_at(at, "/Password") ||
+           !text_at(at, "/Login").empty();
   });
 }
 
@@ -90,13 +160,22 @@ void add_https_list(const Command& group, const Daemon& daemon) {
                                        text_at(to, "/Path")));
       }
       row["Services"] = services;
+      row["Access"] = access_text(row);
       row["ExpiresAt"] = text_at(row, "/ExpiresAt");
       row["ID"] = text_at(row, "/Name");
       rows.push_back(std::move(row));
     }
-    const std::vector<Column> columns = {{"NAME", "Name"},         {"SERVICES", "Services"},
-                                         {"STATE", "State"},       {"ISSUER", "Issuer"},
-                                         {"EXPIRES", "ExpiresAt"}, {"PROBLEM", "Problem"}};
+    if (const std::string fallback = text_at(all, "/Fallback"); !fallback.empty() && !options.quiet)
+      rows.push_back({{"Name", "(all others)"},
+                      {"Services", fallback},
+                      {"Access", ""},
+                      {"State", ""},
+                      {"Issuer", ""},
+                      {"ExpiresAt", ""},
+                      {"Problem", ""}});
+    const std::vector<Column> columns = {
+        {"NAME", "Name"},     {"SERVICES", "Services"}, {"ACCESS", "Access"},  {"STATE", "State"},
+        {"ISSUER", "Issuer"}, {"EXPIRES", "ExpiresAt"}, {"PROBLEM", "Problem"}};
     SKEP_TRY(print_listing(columns, rows, options));
     return 0;
   });
@@ -134,6 +213,16 @@ void add_https_commands(Command root, const Daemon& daemon) {
   group.command("rm", "Remove the imported certificates that list a name", "NAME [NAME...]")
       .alias("remove")
       .run([&](const Strings& names) { return remove_each(daemon, kCertificatesPath, names); });
+  group.command("rotate", "Replace the ACME account, the private CA and the keys of all sites")
+      .run([&](const Strings&) -> Result<int> {
+        SKEP_TRY(daemon.post(std::string(kHttpsPath) + "/rotate"));
+        std::puts(
+            "Replaced. New certificates are on their way. Give the clients of private names the "
+            "new root from `skep https ca`,\n"
+            "and make them distrust the old one. Replace imported certificates and the DNS "
+            "provider's keys yourself.");
+        return 0;
+      });
   group.command("renew", "Order a new certificate now", "NAME [NAME...]")
       .run([&](const Strings& names) {
         return request_each(names, [&](const std::string& name) {
@@ -142,46 +231,62 @@ void add_https_commands(Command root, const Daemon& daemon) {
       });
 }
 
-// One line for each URL of the services `sites`, from the answer of GET /skep/v1/https. The step is
-// `waiting` while a name is pending and has no problem.
-ProgressStep url_states(const Json& answer, const std::set<std::string>& sites) {
-  ProgressStep step{.end = ProgressEnd::succeeded};
+// The state of the URLs of some services.
+struct UrlStates {
+  std::vector<std::string> lines;
+  bool is_settled = true;     // no name is merely waiting for the proxy or its certificate
+  std::string unprotected{};  // a name whose rules about access some proxy hasn't read, and why
+};
+
+// `answer` is that of GET /skep/v1/https.
+UrlStates url_states(const Json& answer, const std::set<std::string>& sites) {
+  UrlStates urls;
   for (const Json& name : array_at(answer, "/Names")) {
     const std::string state = text_at(name, "/State"), problem = text_at(name, "/Problem");
-    const std::string text = !problem.empty()   ? "needs attention: " + problem
-                             : state == "valid" ? "has a valid certificate."
-                                                : "is " + state + "; see `skep https ls`.";
+    std::string text = !problem.empty()   ? "needs attention: " + problem
+                       : state == "valid" ? "has a valid certificate."
+                                          : "is " + state + "; see `skep https ls`.";
+    if (is_protected(name) && problem.empty()) text += " Access: " + access_text(name) + ".";
+    const bool is_applied = flag_at(name, "/Applied");
     for (const Json& route : array_at(name, "/Routes")) {
       if (!sites.contains(text_at(route, "/Service"))) continue;
-      step.lines.push_back(
-          {"https://" + text_at(name, "/Name") + text_at(route, "/Path"), text, {}});
-      if (state == "pending" && problem.empty()) step.end = ProgressEnd::waiting;
+      urls.lines.push_back("https://" + text_at(name, "/Name") + text_at(route, "/Path") + " " +
+                           text);
+      if (problem.empty() && (state == "pending" || !is_applied)) urls.is_settled = false;
+      if (is_protected(name) && !is_applied)
+        urls.unprotected = text_at(name, "/Name") + " yet: " +
+                           (problem.empty() ? "see `skep service ps skep-system-https`" : problem);
     }
   }
-  return step;
+  return urls;
 }
 
-// Prints each URL of the deployed services with its state, after a short wait for pending names. A
-// failure is only printed, because the deploy has succeeded.
-void print_urls(const Daemon& daemon, const Deployed& deployed) {
+// Prints each URL of the deployed services with its state, after a short wait for pending names. Fails
+// if it can't be sure that every proxy has the rules about access.
+Status print_urls(const Daemon& daemon, const Deployed& deployed) {
   std::set<std::string> sites;
   for (const Json& spec : deployed.services) {
     if (!text_at(spec, "/Labels/" + std::string(kHttpsLabel)).empty())
       sites.insert(text_at(spec, "/Name"));
   }
-  if (sites.empty()) return;
-  const model::WallTime deadline = std::min(deployed.deadline, now() + kPendingNamesWaitMax);
-  ProgressStep urls;
+  if (sites.empty()) return {};
+  const model::WallTime deadline = now() + kPendingNamesWaitMax;
+  UrlStates urls;
   const auto poll = [&]() -> Result<ProgressStep> {
     SKEP_TRY_ASSIGN(const Json answer, daemon.get(kHttpsPath));
     urls = url_states(answer, sites);
-    if (urls.end == ProgressEnd::succeeded || now() > deadline)
+    if (urls.unprotected.empty() ? urls.is_settled || now() > std::min(deadline, deployed.deadline)
+                                 : now() > deadline)
       return ProgressStep{.end = ProgressEnd::succeeded};
     return ProgressStep{{{"HTTPS", "waiting for the proxy and the certificates", {}}}};
   };
   if (const Result<ProgressEnd> end = show_progress(poll, {deployed.quiet}); !end)
-    say("WARNING: can't read the state of the stack's URLs: " + end.error().message, stderr);
-  for (const ProgressLine& line : urls.lines) say(line.name + " " + line.text);
+    return fail(end.error().within("the stack is deployed, but the state of its sites is unknown"));
+  if (!urls.unprotected.empty())
+    return fail(ErrorKind::unavailable,
+                "the stack is deployed, but not every proxy has the rules of " + urls.unprotected);
+  for (const std::string& line : urls.lines) say(line);
+  return {};
 }
 
 constexpr char kExamples[] = R"text(
@@ -189,7 +294,11 @@ constexpr char kExamples[] = R"text(
 skep https setup --agree-tos --email admin@example.com
 # Sign the names below home.arpa with the cluster's private CA
 skep https setup --private-domain home.arpa
-# See when each certificate expires, or why there is none
+# Believe the load balancer in front about the visitors' addresses
+skep https setup --trust 10.0.0.2
+# Get one certificate for the names of a home network, without opening a port
+skep https setup --dns cloudflare --dns-keys dns.env --dns-domain '*.home.example.com'
+# See who may reach each name, and when its certificate expires or why there is none
 skep https ls
 # See which CA is set
 skep https inspect
@@ -201,6 +310,8 @@ skep https import fullchain.pem key.pem
 skep https rm '*.example.com'
 # Try again now that port 80 is open
 skep https renew shop.example.com
+# Replace all keys after a manager was compromised
+skep https rotate
 )text";
 
 }  // namespace

@@ -115,8 +115,8 @@ Status enter_acme_folder(const AcmeJob& job) {
   return {};
 }
 
-// The failures of uacme that another run can cure.
-enum class Cure : uint8_t { none, create_account, repeat };
+// The failures of uacme that have a known cure.
+enum class Cure : uint8_t { none, create_account, repeat, new_key };
 
 struct AcmeRun {
   Result<std::string> pem;  // the chain and the key, if uacme has made them
@@ -127,7 +127,9 @@ Cure cure_for(const std::string& output) {
   // uacme 1.7 gives up if a challenge without a token, such as dns-persist-01, is listed before
   // http-01. Let's Encrypt shuffles that list for each request, and reuses the pending order.
   constexpr std::pair<const char*, Cure> kCures[] = {
-      {"no account associated", Cure::create_account}, {"failed to parse challenge", Cure::repeat}};
+      {"no account associated", Cure::create_account},
+      {"failed to parse challenge", Cure::repeat},
+      {"deactivated", Cure::new_key}};
   for (const auto& [words, cure] : kCures) {
     if (output.find(words) != std::string::npos) return cure;
   }
@@ -163,7 +165,11 @@ AcmeRun run_uacme(const AcmeJob& job, const char* verb, const std::string& argum
         std::string("env UACME_CAINFO=") + kRootBundles[0] +
             " uacme --yes --type EC --confdir /etc/ssl --hook /etc/ssl/hook --acme-url",
         ' ');
-    words.insert(words.end(), {job.settings.directory, verb});
+    words.push_back(job.settings.directory);
+    if (const auto& given = job.credentials;
+        !given.eab_id.empty() && verb == std::string_view("new"))
+      words.insert(words.end(), {"--eab", given.eab_id + ":" + given.eab_key});
+    words.emplace_back(verb);
     if (!argument.empty()) words.push_back(argument);
     // uacme would take a host name for a file, if its working directory had one of that name.
     if (chdir("/etc/ssl") != 0) return fail_errno("can't enter uacme's folder");
@@ -214,6 +220,12 @@ Status ensure_account(const AcmeJob& job) {
   if (run.cure == Cure::create_account) run = run_uacme(job, "new", job.settings.email);
   SKEP_TRY(run.pem);
   return {};
+}
+
+Status deactivate_account(const AcmeJob& job) {
+  const AcmeRun run = run_uacme(job, "deactivate", "");
+  if (run.pem || run.cure == Cure::create_account || run.cure == Cure::new_key) return {};
+  return fail(run.pem.error());
 }
 
 Result<std::string> order_certificate(const AcmeJob& job) {

@@ -21,6 +21,7 @@ struct AcmeJob {
   std::string host;
   model::HttpsSettings settings;
   model::HttpsKeys keys;
+  model::HttpsCredentials credentials;
   base::MonoTime deadline;
   const std::atomic<bool>* stopping = nullptr;
 };
@@ -31,6 +32,10 @@ Status check_name(const AcmeJob& job);
 
 // Creates the account, or brings its email address up to date. Errors: as for order_certificate().
 Status ensure_account(const AcmeJob& job);
+
+// Makes the CA refuse the account's key from now on. Succeeds too if there is no such account. Errors:
+// as for order_certificate().
+Status deactivate_account(const AcmeJob& job);
 
 // Returns the chain and a new key, in PEM. Errors: exhausted if the CA limits our rate; otherwise
 // the CA's or uacme's reason.

@@ -5,8 +5,10 @@
 #include <nlohmann/json.hpp>
 
 #include "core/base/time_text.hpp"
+#include "core/rules/image_reference.hpp"
 #include "daemon/api/handler/json_text.hpp"
 #include "features/https/daemon/site_keys.hpp"
+#include "features/https/rules/dns_orders.hpp"
 #include "features/https/rules/names.hpp"
 #include "features/https/rules/requests.hpp"
 #include "sdk/os/json.hpp"
@@ -18,7 +20,7 @@ using model::Role;
 
 namespace {
 
-constexpr size_t kHttpsSettingsBytesMax = 16 << 10;  // they are a part of the cluster's row
+constexpr size_t kHttpsSettingsBytesMax = 32 << 10;  // they are a part of the cluster's row
 constexpr char kLetsEncrypt[] = "https://acme-v02.api.letsencrypt.org/directory";
 
 void each_https_setting(auto& settings, auto visit) {
@@ -29,6 +31,30 @@ void each_https_setting(auto& settings, auto visit) {
   visit("PrivateDomains", settings.private_domains);
   visit("Image", settings.image);
   visit("EntryNodes", settings.entry_nodes);
+  visit("Trust", settings.trusted);
+  visit("ProxyProtocol", settings.proxy_protocol);
+  visit("DNSProvider", settings.dns_provider);
+  visit("DNSDomains", settings.dns_domains);
+  visit("DNSResolvers", settings.dns_resolvers);
+  visit("DNSImage", settings.dns_image);
+}
+
+// Who may reach each path of a name. A path is left out if it is like the one above it.
+nlohmann::json access_json(const std::vector<Location>& locations) {
+  nlohmann::json json = nlohmann::json::array();
+  for (const Location& at : locations) {
+    const Location* above = nullptr;
+    for (const Location& other : locations) {
+      if (&other != &at && is_below(at.path, other.path)) above = &other;
+    }
+    const Access& access = at.rules.access;
+    if (above && above->rules.access == access) continue;
+    json.push_back({{"Path", at.path},
+                    {"Allow", access.allow},
+                    {"Password", static_cast<bool>(access.users)},
+                    {"Login", at.login ? at.login->name : access.login.name}});
+  }
+  return json;
 }
 
 std::string https_json(const store::View& view, model::WallTime now) {
@@ -36,10 +62,14 @@ std::string https_json(const store::View& view, model::WallTime now) {
                          {"Names", nlohmann::json::array()}};
   each_https_setting(view.cluster()->https,
                      [&](const char* key, const auto& value) { json["Settings"][key] = value; });
+  const store::Row<model::Service> fallback = fallback_service(view);
+  json["Fallback"] = fallback ? fallback->name : "";
   for (const NameState& one : name_states(view, now)) {
     nlohmann::json& row = json["Names"].emplace_back();
     row = {{"Name", one.name},       {"Issuer", one.issuer}, {"State", std::string(one.state)},
            {"Problem", one.problem}, {"ExpiresAt", nullptr}, {"Routes", nlohmann::json::array()}};
+    row["Access"] = access_json(one.locations);
+    row["Applied"] = one.is_applied;
     if (one.expires_at) row["ExpiresAt"] = model::time_text(one.expires_at);
     for (const Route& to : one.routes)
       row["Routes"].push_back(
@@ -55,8 +85,8 @@ Answer show_https(Context& context, const Request&, Exchange&) {
 
 Result<model::HttpsChange> https_setup(const model::Cluster& cluster, const Request& request) {
   if (request.body.size() > kHttpsSettingsBytesMax)
-    return fail(ErrorKind::too_large, "the settings are over 16 KiB");
-  model::HttpsChange change{.settings = cluster.https};
+    return fail(ErrorKind::too_large, "the settings are over 32 KiB");
+  model::HttpsChange change{.settings = cluster.https, .credentials = cluster.https_credentials};
   model::HttpsSettings& settings = change.settings;
   bool agrees = false;
   nlohmann::json given = parse_json(request.body);
@@ -65,11 +95,24 @@ Result<model::HttpsChange> https_setup(const model::Cluster& cluster, const Requ
     given.erase(key);
   };
   try {
-    // The roots for one CA's server don't fit the next.
-    if (given.value("Directory", settings.directory) != settings.directory)
+    // The roots for one CA's server, and its binding, don't fit the next.
+    if (given.value("Directory", settings.directory) != settings.directory) {
       settings.directory_ca.clear();
+      change.credentials.eab_id = change.credentials.eab_key = "";
+    }
+    // One provider's keys must not go to another.
+    const std::string provider = given.value("DNSProvider", settings.dns_provider);
+    if (provider.empty()) change.credentials.dns_keys.clear();
+    if (provider != settings.dns_provider && !change.credentials.dns_keys.empty() &&
+        !given.contains("DNSKeys"))
+      return fail(ErrorKind::invalid, "the stored keys are those of " + settings.dns_provider +
+                                          "; add --dns-keys with the new provider's");
+    if (given.value("Trust", settings.trusted).empty()) settings.proxy_protocol = false;
     each_https_setting(settings, take);
     take("AgreeTOS", agrees);
+    take("DNSKeys", change.credentials.dns_keys);
+    take("EABKeyID", change.credentials.eab_id);
+    take("EABKey", change.credentials.eab_key);
   } catch (const nlohmann::json::exception& wrong) {
     return fail(ErrorKind::invalid, std::string("can't read the settings: ") + wrong.what());
   }
@@ -82,8 +125,39 @@ Result<model::HttpsChange> https_setup(const model::Cluster& cluster, const Requ
   if (!settings.directory_ca.empty()) {
     SKEP_TRY_ASSIGN(settings.directory_ca, only_certificates(settings.directory_ca));
   }
+  if (!settings.dns_provider.empty() && settings.dns_image.empty())
+    settings.dns_image = kDefaultLegoImage;
   SKEP_TRY_ASSIGN(change.keys, make_https_keys());
   return change;
+}
+
+// lego gets the provider's keys, so a tag that moves must not bring another program.
+boost::asio::awaitable<Result<std::string>> pinned(Context& context, std::string image) {
+  SKEP_CO_TRY_ASSIGN(const model::ImageReference parsed, model::parse_image_reference(image));
+  if (!parsed.digest.empty()) co_return image;
+  if (const auto stored = api::resolve_stored_image(context.control.store(), image))
+    co_return image + "@" + stored->digest;
+  const Result<agent::RemoteImage> found = co_await context.images.resolve(image, std::nullopt);
+  if (found) co_return image + "@" + found->digest;
+  co_return fail(found.error().kind, "can't find the digest of " + image + ": " +
+                                         found.error().message +
+                                         "; try again, or give --dns-image with a digest");
+}
+
+Answer set_up_https(Context& context, const Request& request, Exchange&) {
+  SKEP_CO_TRY_ASSIGN(const store::View* store, api::need_store(context));
+  SKEP_CO_TRY_ASSIGN(model::HttpsChange change, https_setup(*store->cluster(), request));
+  SKEP_CO_TRY(check_dns_settings(change.settings, change.credentials));
+  if (std::string& image = change.settings.dns_image; !image.empty()) {
+    SKEP_CO_TRY_ASSIGN(image, co_await pinned(context, image));
+  }
+  SKEP_CO_TRY(co_await context.control.write(request_for(change)));
+  co_return Response::empty(204);
+}
+
+Result<model::HttpsChange> https_rotate(const model::Cluster&, const Request&) {
+  SKEP_TRY_ASSIGN(const model::HttpsKeys keys, make_https_keys());
+  return model::HttpsChange{.kind = model::HttpsChange::Kind::rotate, .keys = keys};
 }
 
 Result<model::HttpsChange> https_import(const model::Cluster&, const Request& request) {
@@ -108,7 +182,8 @@ Answer change_https(Context& context, const Request& request, Exchange&) {
 
 const api::Routes kApiRoutes = {
     {"GET", "/skep/v1/https", &show_https, Role::read, Fresh::preferred},
-    {"POST", "/skep/v1/https/settings", &change_https<https_setup>, Role::admin, Fresh::required},
+    {"POST", "/skep/v1/https/settings", &set_up_https, Role::admin, Fresh::required},
+    {"POST", "/skep/v1/https/rotate", &change_https<https_rotate>, Role::admin},
     {"POST", "/skep/v1/https/certificates", &change_https<https_import>, Role::admin},
     {"DELETE", "/skep/v1/https/certificates/{name}",
      &change_https<https_by_name<model::HttpsChange::Kind::remove>>, Role::admin},

@@ -5,6 +5,7 @@
 #include "daemon/api/metrics/exposition.hpp"
 #include "daemon/features.hpp"
 #include "features/https/daemon/api.hpp"
+#include "features/https/daemon/leader_calls.hpp"
 #include "features/https/daemon/site_certificates.hpp"
 #include "features/https/rules/names.hpp"
 #include "features/https/rules/proxy.hpp"
@@ -38,6 +39,7 @@ constinit const DaemonFeature kDaemon = {
     .routes = &kApiRoutes,
     .add_metrics = &add_https_metrics,
     .start_on_manager = &start_orders,
+    .start_with_api = &start_leader_calls,
     .images = kImages,
 };
 

@@ -57,9 +57,17 @@ void SiteCertificates::start_due(const Alive& alive) {
       return Status();
     });
   }
-  const std::set<std::string> due = due_hosts(queue_.store(), queue_.now());
+  AcmeJob job{"", cluster->https, cluster->https_keys, cluster->https_credentials, {}, &stopping_};
+  if (!job.keys.retired_keys.empty() && base::mono_time() >= next_retirement_) {
+    next_retirement_ = base::mono_time() + 2 * kPreparationTimeMax;
+    group_.start(retire_account(alive, job));
+  }
+  std::set<std::string> due = due_hosts(queue_.store(), queue_.now());
+  std::erase_if(due, [&](const std::string& name) {
+    return issuer_for(job.settings, name) != model::kPrivateIssuer && uses_dns(job.settings, name);
+  });
   // New settings may be the cure, so the operator shouldn't have to wait out a pause to see that.
-  if (std::exchange(tried_settings_, cluster->https) != cluster->https) tries_.clear();
+  if (std::exchange(tried_setup_, setup_of(job)) != setup_of(job)) tries_.clear();
   std::erase_if(tries_, [&](const auto& one) { return !due.contains(one.first); });
   // The longest wait comes first, so that names that keep failing can't starve the others.
   std::set<std::pair<base::MonoTime, std::string>> waiting;
@@ -67,9 +75,31 @@ void SiteCertificates::start_due(const Alive& alive) {
   for (const auto& [next, host] : waiting) {
     if (next > base::mono_time() || busy_.size() == kOrdersAtOnce) break;
     if (!busy_.insert(host).second) continue;
-    const AcmeJob job{host, cluster->https, cluster->https_keys, {}, &stopping_};
+    job.host = host;
     group_.start(obtain(alive, job, ++tries_[host].count));
   }
+}
+
+// Deactivates the oldest of the accounts that `skep https rotate` has replaced.
+asio::awaitable<void> SiteCertificates::retire_account(Alive alive, AcmeJob job) {
+  if (alive.expired()) co_return;
+  if (!threads_) threads_.emplace(kOrdersAtOnce);
+  job.keys.account_key_pem = job.keys.retired_keys.front();
+  job.deadline = base::mono_time() + kPreparationTimeMax;
+  const std::function<Status()> deactivate = [job] {
+    return job.settings.directory.empty() ? Status() : deactivate_account(job);
+  };
+  const Status done = co_await threads_->run(deactivate);
+  if (!done)
+    base::log_warning("https", "can't deactivate a former account: " + done.error().message);
+  if (!done || alive.expired()) co_return;
+  next_retirement_ = {};
+  queue_.post([key = job.keys.account_key_pem](store::Draft& draft) {
+    model::Cluster cluster = *draft.cluster();
+    std::erase(cluster.https_keys.retired_keys, key);
+    draft.put(std::move(cluster));
+    return Status();
+  });
 }
 
 // Gets one certificate, and stores it or the reason for the failure. `tries` includes this one.
@@ -99,7 +129,7 @@ asio::awaitable<void> SiteCertificates::obtain(Alive alive, AcmeJob job, int tri
     });
   }
   busy_.erase(job.host);
-  if (job.settings != tried_settings_) co_return;
+  if (setup_of(job) != tried_setup_) co_return;
   tries_[job.host].next =
       base::mono_time() + std::chrono::seconds(1 << std::min(tries - 1, kPauseDoublingsMax));
 }
@@ -111,10 +141,10 @@ Status SiteCertificates::prepare(AcmeJob job, int tries) {
   if (!found && (found.error().kind != ErrorKind::unavailable || tries < kTriesUntilBlindOrder))
     return found;
   const std::lock_guard lock(account_mutex_);
-  if (base::mono_time() >= account_until_ || account_settings_ != job.settings) {
+  if (base::mono_time() >= account_until_ || account_setup_ != setup_of(job)) {
     job.deadline = base::mono_time() + kPreparationTimeMax;
     account_ = ensure_account(job);
-    account_settings_ = job.settings;
+    account_setup_ = setup_of(job);
     const bool limited = !account_ && account_.error().kind == ErrorKind::exhausted;
     account_until_ = base::mono_time() + (limited ? std::chrono::hours(1) : kAccountAnswerLife);
   }

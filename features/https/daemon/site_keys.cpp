@@ -3,6 +3,7 @@
 #include "features/https/daemon/site_keys.hpp"
 
 #include <openssl/err.h>
+#include <openssl/pem.h>
 #include <openssl/x509v3.h>
 
 #include <algorithm>
@@ -71,7 +72,39 @@ Result<model::HttpsKeys> make_https_keys() {
   SKEP_TRY_ASSIGN(const auto root,
                   pki::make_named_root("skep private CA " + model::to_hex(digest.data(), 4)));
   SKEP_TRY_ASSIGN(const std::string key_pem, pki::key_text(key.get()));
-  return model::HttpsKeys{key_pem, base64_url(digest), root.certificate_pem, root.key_pem};
+  SKEP_TRY_ASSIGN(const pki::Key dns_key, pki::new_key());
+  // lego 4 reads no other form of an EC key.
+  const pki::Bio dns_pem(BIO_new(BIO_s_mem()));
+  if (!dns_pem || PEM_write_bio_PrivateKey_traditional(dns_pem.get(), dns_key.get(), nullptr,
+                                                       nullptr, 0, nullptr, nullptr) != 1)
+    return pki::openssl_error("print a key");
+  return model::HttpsKeys{key_pem, base64_url(digest), root.certificate_pem, root.key_pem,
+                          pki::text_of(dns_pem.get())};
+}
+
+Result<model::HttpsChange> make_dns_order(const std::string& name) {
+  constexpr size_t kCommonNameBytesMax = 64;  // RFC 5280
+  SKEP_TRY_ASSIGN(const pki::Key key, pki::new_key());
+  const pki::Request request(X509_REQ_new());
+  const pki::Bio text(BIO_new(BIO_s_mem()));
+  STACK_OF(X509_EXTENSION)* names = sk_X509_EXTENSION_new_null();
+  sk_X509_EXTENSION_push(
+      names, X509V3_EXT_conf_nid(nullptr, nullptr, NID_subject_alt_name, ("DNS:" + name).c_str()));
+  const auto* bytes = reinterpret_cast<const unsigned char*>(name.c_str());
+  const bool is_made = request && text && X509_REQ_add_extensions(request.get(), names) == 1 &&
+                       (name.size() > kCommonNameBytesMax ||
+                        X509_NAME_add_entry_by_txt(X509_REQ_get_subject_name(request.get()), "CN",
+                                                   MBSTRING_ASC, bytes, -1, -1, 0) == 1) &&
+                       X509_REQ_set_pubkey(request.get(), key.get()) == 1 &&
+                       X509_REQ_sign(request.get(), key.get(), EVP_sha256()) != 0 &&
+                       PEM_write_bio_X509_REQ(text.get(), request.get()) == 1;
+  sk_X509_EXTENSION_pop_free(names, X509_EXTENSION_free);
+  if (!is_made) return pki::openssl_error("make a certificate request");
+  model::HttpsChange order{.kind = model::HttpsChange::Kind::begin_dns,
+                           .name = name,
+                           .request_pem = pki::text_of(text.get())};
+  SKEP_TRY_ASSIGN(order.pem, pki::key_text(key.get()));
+  return order;
 }
 
 Result<std::string> sign_site(const model::HttpsKeys& keys, const std::string& host,

@@ -11,12 +11,15 @@
 
 namespace skep::https {
 
-// Generates the key of an ACME account, and the private CA for sites.
+// Generates the keys of both ACME accounts, and the private CA for sites.
 Result<model::HttpsKeys> make_https_keys();
 
 // Returns a certificate of the private CA for `host`, followed by its new key. It lasts 90 days.
 Result<std::string> sign_site(const model::HttpsKeys& keys, const std::string& host,
                               model::WallTime now);
+
+// Generates a key and a CSR for `name`, as the request that begins its order by DNS-01.
+Result<model::HttpsChange> make_dns_order(const std::string& name);
 
 // Makes the request that stores a site's chain and key, both of which `pem` must hold. Errors:
 // invalid if they don't match, or are too weak for the proxy to load; too_large over 16 KiB.

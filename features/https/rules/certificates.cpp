@@ -6,8 +6,10 @@
 
 #include "core/base/printable.hpp"
 #include "core/base/text.hpp"
+#include "core/rules/allowed_clients.hpp"
 #include "core/rules/constraint.hpp"
 #include "core/rules/image_reference.hpp"
+#include "features/https/rules/dns_orders.hpp"
 
 namespace skep::https {
 namespace {
@@ -36,9 +38,14 @@ Certificate row_for(const store::View& view, const std::vector<std::string>& hos
   return {.id = {ids.next()}, .hosts = hosts};
 }
 
-void erase_certificate(store::Draft& draft, const Certificate& certificate) {
+void erase_certificate(store::Draft& draft, Certificate certificate) {
+  erase_dns_job(draft, certificate);
   draft.erase(certificate.secret);
   draft.erase(certificate.id);
+}
+
+bool is_in_domain(const std::string& host, const std::string& domain) {
+  return host == domain || host.ends_with("." + domain);
 }
 
 Status check_settings(const model::HttpsSettings& settings) {
@@ -58,25 +65,78 @@ Status check_settings(const model::HttpsSettings& settings) {
   }
   if (!settings.image.empty()) SKEP_TRY(model::parse_image_reference(settings.image));
   SKEP_TRY(model::parse_constraints(settings.entry_nodes));
+  if (settings.trusted.empty())
+    return settings.proxy_protocol
+               ? fail(ErrorKind::invalid,
+                      "--proxy-protocol needs the load balancers' addresses in --trust")
+               : Status();
+  const auto ranges = model::parse_client_ranges(model::join(settings.trusted, ","));
+  if (!ranges)
+    return fail(ErrorKind::invalid, "--trust " + model::printable(ranges.error().message));
+  if (std::ranges::any_of(*ranges, [](const std::string& one) { return one.ends_with("/0"); }))
+    return fail(ErrorKind::invalid,
+                "--trust for all addresses would let anybody forge theirs; list only those of your "
+                "CDN or load balancer");
   return {};
 }
 
 Status set_up(store::Draft& draft, const model::HttpsChange& change) {
   SKEP_TRY(check_settings(change.settings));
+  SKEP_TRY(check_dns_settings(change.settings, change.credentials));
   model::Cluster cluster = *draft.cluster();
-  // Failures with one CA say nothing about another.
+  // Failures with one CA, or with one way to prove a name, say nothing about another.
+  const auto way = [](const model::HttpsSettings& with, const std::string& name) {
+    return std::tuple(issuer_for(with, name), uses_dns(with, name), with.dns_provider,
+                      with.dns_resolvers, with.dns_image);
+  };
   std::vector<Certificate> moved;
   draft.each<Certificate>([&](const store::Row<Certificate>& one) {
-    if (issuer_for(cluster.https, one->hosts[0]) != issuer_for(change.settings, one->hosts[0]))
+    if (way(cluster.https, one->hosts[0]) != way(change.settings, one->hosts[0]) ||
+        cluster.https_credentials != change.credentials)
       moved.push_back(*one);
   });
   for (Certificate& one : moved) {
     one.orders = 0;
     one.problem.clear();
+    erase_dns_job(draft, one);
     draft.put(std::move(one));
   }
   cluster.https = change.settings;
-  if (cluster.https_keys.thumbprint.empty()) cluster.https_keys = change.keys;
+  cluster.https_credentials = change.credentials;
+  if (cluster.https_keys.thumbprint.empty()) {
+    const std::string relay_key = std::exchange(cluster.https_keys, change.keys).relay_key;
+    cluster.https_keys.relay_key = relay_key;
+  }
+  draft.put(std::move(cluster));
+  return {};
+}
+
+// Replaces all keys. The old certificates serve until the new ones arrive.
+Status rotate_keys(store::Draft& draft, model::HttpsKeys keys) {
+  model::Cluster cluster = *draft.cluster();
+  const model::HttpsKeys& old = cluster.https_keys;
+  keys.retired_keys = old.retired_keys;
+  if (!cluster.https.directory.empty())
+    keys.retired_keys.insert(keys.retired_keys.end(),
+                             {old.account_key_pem, old.dns_account_key_pem});
+  cluster.https_keys = std::move(keys);
+  draft.put(std::move(cluster));
+  std::vector<Certificate> own;
+  draft.each<Certificate>([&](const store::Row<Certificate>& one) {
+    if (one->issuer != model::kImportedIssuer) own.push_back(*one);
+  });
+  for (Certificate& one : own) {
+    one.renewal_asked = true;
+    one.orders = 0;
+    erase_dns_job(draft, one);
+    draft.put(std::move(one));
+  }
+  return {};
+}
+
+Status note_failing(store::Draft& draft, const std::vector<std::string>& services) {
+  model::Cluster cluster = *draft.cluster();
+  cluster.failing_sites = services;
   draft.put(std::move(cluster));
   return {};
 }
@@ -87,7 +147,8 @@ Status store_certificate(store::Draft& draft, const model::HttpsChange& made, mo
     return fail(ErrorKind::invalid, "the certificate has no host among its alternative names");
   if (made.issuer == model::kImportedIssuer && (now < made.not_before || made.not_after <= now))
     return fail(ErrorKind::invalid, "the certificate has expired, or isn't valid yet");
-  const Certificate old = row_for(draft, made.hosts, made.issuer, ids);
+  Certificate old = row_for(draft, made.hosts, made.issuer, ids);
+  erase_dns_job(draft, old);
   Certificate next{old.id, old.meta, made.hosts, made.issuer, made.not_before, made.not_after, now};
   next.secret = {ids.next()};
   const std::string name = std::string(kProxyService) + "-cert-" + next.secret.str();
@@ -98,8 +159,8 @@ Status store_certificate(store::Draft& draft, const model::HttpsChange& made, mo
 }
 
 Status ask_for_renewal(store::Draft& draft, const std::string& host) {
-  const store::Row<Certificate> found = certificate_for(draft, host);
-  if (!found || found->issuer == model::kImportedIssuer)
+  const auto found = orders_of(draft, ordered_name(draft.cluster()->https, host));
+  if (!found || certificate_for(draft, host)->issuer == model::kImportedIssuer)
     return fail(ErrorKind::not_found, "skep orders no certificate for " + model::printable(host));
   Certificate asked = *found;
   asked.renewal_asked = true;
@@ -131,18 +192,26 @@ std::string local_domain_of(const std::string& host) {
 
 std::string issuer_for(const model::HttpsSettings& settings, const std::string& host) {
   for (const std::string& domain : settings.private_domains) {
-    if (host == domain || host.ends_with("." + domain)) return model::kPrivateIssuer;
+    if (is_in_domain(host, domain)) return model::kPrivateIssuer;
   }
+  if (host.starts_with('*') && !uses_dns(settings, host)) return "";
   // Any other ACME CA may be a private one.
   const bool is_public = settings.directory.find(".letsencrypt.org/") != std::string::npos;
   return is_public && !local_domain_of(host).empty() ? "" : settings.directory;
 }
 
+bool uses_dns(const model::HttpsSettings& settings, const std::string& name) {
+  return std::ranges::any_of(settings.dns_domains, [&](const std::string& domain) {
+    return is_in_domain(name, domain.substr(domain.starts_with("*.") ? 2 : 0));
+  });
+}
+
 bool needs_certificate(const store::View& view, const std::string& host, model::WallTime now) {
-  const store::Row<Certificate> held = certificate_for(view, host);
+  store::Row<Certificate> held = certificate_for(view, host);
   if (held && held->issuer == model::kImportedIssuer) return false;
+  held = orders_of(view, ordered_name(view.cluster()->https, host));
   if (!held || !view.get(held->secret) || held->renewal_asked) return true;
-  if (held->issuer != issuer_for(view.cluster()->https, host)) return true;
+  if (held->issuer != issuer_for(view.cluster()->https, held->hosts[0])) return true;
   // The private CA has signed it while the leader's clock was ahead.
   if (held->issuer == model::kPrivateIssuer && now < held->not_before) return true;
   const model::Nanoseconds third = (held->not_after - held->not_before) / 3;
@@ -176,13 +245,16 @@ std::string proxy_problem(const store::View& view) {
 
 std::set<std::string> due_hosts(const store::View& view, model::WallTime now) {
   std::set<std::string> due;
+  const model::HttpsSettings& settings = view.cluster()->https;
   const bool answers_challenges = proxy_problem(view).empty();
   for (const Route& route : routes(view)) {
-    const std::string issuer = issuer_for(view.cluster()->https, route.host);
+    const std::string name = ordered_name(settings, route.host);
+    const std::string issuer = issuer_for(settings, name);
     if (issuer.empty() || !needs_certificate(view, route.host, now)) continue;
-    const store::Row<Certificate> held = certificate_for(view, route.host);
-    if (held && next_order_at(*held, now)) continue;
-    if (answers_challenges || issuer == model::kPrivateIssuer) due.insert(route.host);
+    const store::Row<Certificate> held = orders_of(view, name);
+    if (held && (held->next_key || next_order_at(*held, now))) continue;
+    if (answers_challenges || issuer == model::kPrivateIssuer || uses_dns(settings, name))
+      due.insert(name);
   }
   return due;
 }
@@ -190,7 +262,8 @@ std::set<std::string> due_hosts(const store::View& view, model::WallTime now) {
 std::vector<store::Row<Certificate>> useless(const store::View& view, model::WallTime now) {
   std::vector<store::Row<Certificate>> found;
   std::set<std::string> served;
-  for (const Route& route : routes(view)) served.insert(route.host);
+  for (const Route& route : routes(view))
+    served.insert(ordered_name(view.cluster()->https, route.host));
   view.each<Certificate>([&](const store::Row<Certificate>& one) {
     if (one->issuer != model::kPrivateIssuer && now < one->not_after) return;
     if (one->issuer == model::kImportedIssuer || now - one->ordered_at < wait_after(UINT32_MAX))
@@ -234,6 +307,14 @@ Status apply_change(store::Draft& draft, const model::HttpsChange& change, model
       return ask_for_renewal(draft, change.name);
     case model::HttpsChange::Kind::remove:
       return remove_own(draft, change.name);
+    case model::HttpsChange::Kind::rotate:
+      return rotate_keys(draft, change.keys);
+    case model::HttpsChange::Kind::begin_dns:
+      return begin_dns_order(draft, change, ids, now);
+    case model::HttpsChange::Kind::fail_dns:
+      return fail_dns_order(draft, change.name, change.problem);
+    case model::HttpsChange::Kind::note_failing:
+      return note_failing(draft, change.services);
   }
   return fail(ErrorKind::unimplemented, "the leader doesn't know this request about HTTPS");
 }

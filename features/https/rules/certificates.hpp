@@ -24,6 +24,9 @@ std::string local_domain_of(const std::string& host);
 // would sign it is set up.
 std::string issuer_for(const model::HttpsSettings& settings, const std::string& host);
 
+// Whether the ACME CA is to check `name`, an ordered_name(), by DNS-01 instead of HTTP-01.
+bool uses_dns(const model::HttpsSettings& settings, const std::string& name);
+
 // Whether `host` has no certificate, or one that skep should replace.
 bool needs_certificate(const store::View& view, const std::string& host, model::WallTime now);
 
@@ -33,7 +36,7 @@ model::WallTime next_order_at(const model::Certificate& certificate, model::Wall
 // Why no proxy runs, as a sentence. Empty if one does.
 std::string proxy_problem(const store::View& view);
 
-// The hosts for which the leader should get a certificate now.
+// The ordered_name() of each host for which the leader should get a certificate now.
 std::set<std::string> due_hosts(const store::View& view, model::WallTime now);
 
 // The rows that no route uses, and that would spare the CA nothing if their name came back.

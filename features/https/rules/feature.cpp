@@ -8,11 +8,14 @@
 
 #include "core/base/text.hpp"
 #include "core/base/time_text.hpp"
+#include "core/rules/allowed_clients.hpp"
 #include "core/rules/features.hpp"
 #include "core/status/status.hpp"
 #include "features/https/rules/names.hpp"
 #include "features/https/rules/proxy.hpp"
 #include "features/https/rules/requests.hpp"
+#include "features/https/rules/rollback.hpp"
+#include "features/https/rules/site_checks.hpp"
 
 namespace skep::https {
 namespace {
@@ -21,6 +24,69 @@ std::set<uint16_t> site_ports(const model::Labels& labels) {
   std::set<uint16_t> ports;
   for (const HttpsRoute& route : routes_in(labels)) ports.insert(route.port);
   return ports;
+}
+
+// Warns of a site that is more open than its author may think.
+void warn_of_open_site(const model::ServiceSpec* before, const model::ServiceSpec& spec,
+                       std::vector<std::string>& warnings) {
+  const std::vector<HttpsRoute> routes = routes_in(spec.labels);
+  if (before && std::ranges::any_of(rules_in(before->labels), &Rule::protects)) {
+    for (const HttpsRoute& old : routes_in(before->labels)) {
+      const auto still_has = [&](const HttpsRoute& one) {
+        return one.host == old.host && is_below(old.path, one.path);
+      };
+      if (std::ranges::none_of(routes, still_has))
+        warnings.push_back(spec.name + " gives up " + old.host + old.path +
+                           ", so its rules no longer protect any other service below that");
+    }
+  }
+  if (routes.empty()) return;
+  std::string removed;
+  for (const Rule& rule : before ? rules_in(before->labels) : std::vector<Rule>()) {
+    if (rule.protects() && !spec.labels.contains(rule.label))
+      model::append_item(removed, ", ", rule.label);
+  }
+  if (!removed.empty())
+    warnings.push_back("the site of " + spec.name + " loses its rule " + removed +
+                       "; `skep https ls` shows who may reach it now");
+  const auto guards_in_traefik = [](const auto& label) {
+    const std::vector<std::string> parts = model::split(model::lower_case(label.first), '.');
+    return parts[0] == "traefik" && parts.size() > 4 &&
+           model::is_among(parts[4], "basicauth digestauth forwardauth ipallowlist ipwhitelist");
+  };
+  if (std::ranges::none_of(rules_in(spec.labels), &Rule::protects) &&
+      (std::ranges::any_of(spec.labels, guards_in_traefik) ||
+       std::ranges::any_of(spec.task.container.labels, guards_in_traefik)))
+    warnings.push_back("Traefik's password or list of clients doesn't protect the names of " +
+                       spec.name + " in skep.https; add skep.https.users, .forward-auth or .allow");
+}
+
+// The problems of the settings and keys.
+void assess_setup(const store::View& view, std::vector<status::Problem>& problems) {
+  const store::Row<model::Cluster> cluster = view.cluster();
+  if (!cluster) return;
+  if (!cluster->https_keys.retired_keys.empty())
+    problems.push_back(
+        {.level = status::Level::warning,
+         .what = "the former ACME account is still active",
+         .why = "the leader goes on asking the CA to deactivate it; its log has the answers"});
+  if (cluster->https.trusted.empty()) return;
+  const auto ranges = model::parse_client_ranges(model::join(cluster->https.trusted, ","));
+  const store::Row<model::Node> node = view.first<model::Node>([&](const model::Node& one) {
+    const std::optional<model::Ipv4> address = model::Ipv4::parse(one.status.address);
+    return ranges && address && model::is_allowed(*ranges, *address);
+  });
+  if (node)
+    problems.push_back(
+        {.level = status::Level::warning,
+         .what = "containers on " + node->description.hostname + " can claim to be any visitor",
+         .why = "give `skep https setup --trust` only the addresses of the CDN or load balancer"});
+}
+
+Status admit_site(const store::View& view, const model::ServiceSpec& spec,
+                  const std::set<std::string>& changing) {
+  SKEP_TRY(check_routes(view, spec, changing));
+  return check_rules(view, spec, changing);
 }
 
 // Lists the names whose certificates end first. Empty if no service has a name.
@@ -47,6 +113,7 @@ std::string assess_names(const store::View& view, model::WallTime now,
                         .what = one.name + what,
                         .why = one.problem});
   }
+  assess_setup(view, problems);
   return count > kNamesShownMax ? fmt::format("{} and {} more", text, count - kNamesShownMax)
                                 : text;
 }
@@ -68,32 +135,38 @@ std::vector<model::FeatureRequest> restore_requests(const model::RestoreContext&
                                     .pem = secret->spec.data}));
   });
   const model::Cluster &old = *context.saved.cluster(), &own = *context.view.cluster();
-  if (old.https_keys.thumbprint.empty() || old.https_keys == own.https_keys) return requests;
+  if (old.https_keys.thumbprint.empty() || old.https_keys.thumbprint == own.https_keys.thumbprint)
+    return requests;
   if (!own.https_keys.thumbprint.empty()) {
     context.note("this cluster keeps its own HTTPS settings and private CA");
     return requests;
   }
-  model::HttpsChange setup{.settings = old.https, .keys = old.https_keys};
+  model::HttpsChange setup{
+      .settings = old.https, .credentials = old.https_credentials, .keys = old.https_keys};
   for (std::string& constraint : setup.settings.entry_nodes)
     context.rewrite_constraint(std::string(kProxyService), constraint);
   requests.push_back(request_for(setup));
   return requests;
 }
 
-constexpr model::FeatureLabel kLabels[] = {{
-    .name = kHttpsLabel,
-    .needs = model::Role::deploy,
-    .validate = &validate_label,
-    .required_ports = &site_ports,
-    .drain_time = std::chrono::seconds(2),  // the proxy reuses a connection for half of it
-}};
+constexpr model::FeatureLabel kLabels[] = {
+    {.name = kHttpsLabel,
+     .needs = model::Role::deploy,
+     .validate = &validate_site,
+     .required_ports = &site_ports,
+     .drain_time = std::chrono::seconds(2),  // the proxy reuses a connection for half of it
+     .has_sublabels = true},
+    {.name = kFallbackLabel, .needs = model::Role::admin, .validate = &validate_fallback},
+};
 
 }  // namespace
 
 constinit const model::FeatureRules kRules = {
     .name = "https",
     .labels = kLabels,
-    .admit_service = &check_routes,
+    .admit_service = &admit_site,
+    .amend_rollback = &keep_protection,
+    .warn = &warn_of_open_site,
     .make_module = &make_proxy_module,
     .apply = &apply_request,
     .assess = &assess_names,

@@ -1,7 +1,10 @@
-// Writes the configuration of the HTTPS proxy, for HAProxy 2.6 and later. Pure; any thread.
+// Writes the configuration of the HTTPS proxy, for HAProxy 3.0. Pure; any thread.
 //
-// Each site is reached at its service's virtual IP, so scaling and updates don't change the
-// configuration, unless they change the port. The reasons are in docs/internals/decisions/0136.
+// A frontend checks each request and finds its location (locations.hpp). Each location is a backend,
+// which has its rules. It reaches the site at the service's virtual IP, so scaling and updates don't
+// change the configuration, unless they change the port or the site is sticky.
+//
+// The reasons are in docs/internals/decisions/0136 and 0159.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -11,33 +14,54 @@
 
 #include "core/base/address.hpp"
 #include "core/base/time.hpp"
-#include "features/https/rules/label.hpp"
+#include "features/https/rules/locations.hpp"
 
 namespace skep::https {
 
 // The ports in the proxy's container. They are above 1023, so that it needs no privilege.
 inline constexpr uint16_t kClearPort = 8080;
 inline constexpr uint16_t kTlsPort = 8443;
+// The same for IPv6 clients, whom a node relays (model::PortConfig::relay_for).
+inline constexpr uint16_t kRelayedClearPort = 8081;
+inline constexpr uint16_t kRelayedTlsPort = 8444;
+
+// The path on port 80 that lists the services whose last requests have all failed. Only who has `keys`
+// knows it. Each service's name is on a line that begins with kFailingMark.
+std::string failing_path(const model::HttpsKeys& keys);
+inline constexpr std::string_view kFailingMark = "failing: ";
 
 // An address and a port to which the proxy sends requests.
 struct Server {
   model::Ipv4 address;
   uint16_t port = 0;
+  model::TaskId task{};  // none: the address isn't a task's
 };
 
-// A route, with what the proxy needs to serve it.
+// A location, with what the proxy needs to serve it.
 struct Site {
-  HttpsRoute route;
-  std::string service;              // its name
+  Location location;
   model::Nanoseconds drain_time{};  // of the service
-  model::Ipv4 address{};            // its virtual IP; none: requests get the status 503
-  std::string certificate{};        // the name of a file in /run/secrets; empty: there is none yet
-  std::vector<Server> tasks{};      // if any, they get the requests instead of the virtual IP
+  std::vector<Server> servers{};  // its virtual IP, or its tasks; none: requests get the status 503
+  Server login{};                 // the virtual IP of Location::login
+  std::string certificate{};      // the name of a file in /run/secrets; empty: there is none yet
 };
 
-// The files that HAProxy expects in /run/secrets beside the certificates, by name. The main one is
-// haproxy.cfg. `thumbprint` is that of the ACME account.
-std::map<std::string, std::string> haproxy_files(const std::vector<Site>& sites,
-                                                 const std::string& thumbprint);
+// All that the configuration depends on.
+struct ProxyInput {
+  std::vector<Site> sites{};
+  std::vector<Server> fallback{};  // for TLS and, if it has that port, for plain HTTP
+  std::map<model::SecretId, std::vector<User>> users{};
+};
+
+// The file among the following that has the hashes of passwords.
+inline constexpr const char* kUsersFile = "users.cfg";
+
+// The files that HAProxy expects in /run/secrets beside the certificates, by name. It is started with
+// haproxy.cfg and kUsersFile.
+std::map<std::string, std::string> haproxy_files(const ProxyInput& input,
+                                                 const model::Cluster& cluster);
+
+// The Lua script of the proxy (haproxy_script.cpp).
+extern const std::string_view kHaproxyScript;
 
 }  // namespace skep::https

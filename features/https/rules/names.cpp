@@ -8,7 +8,9 @@
 #include <map>
 
 #include "core/base/text.hpp"
+#include "core/rules/allowed_clients.hpp"
 #include "core/rules/networks.hpp"
+#include "core/store/volumes.hpp"
 #include "features/https/rules/certificates.hpp"
 
 namespace skep::https {
@@ -22,6 +24,10 @@ constexpr model::Nanoseconds kProxyStartMax = std::chrono::minutes(1);
 // What the user must set up so that `host` gets a certificate.
 std::string setup_advice(const model::HttpsSettings& settings, const std::string& host) {
   const std::string domain = local_domain_of(host);
+  if (host.starts_with('*') && (domain.empty() || !issuer_for(settings, host.substr(2)).empty()))
+    return "a CA signs a wildcard only by DNS-01; run `skep https setup --dns PROVIDER --dns-keys "
+           "FILE --dns-domain " +
+           host.substr(2) + "`, or `skep https import`";
   if (domain.empty()) return "there is no ACME account; run `skep https setup --agree-tos`";
   std::vector<std::string> domains = settings.private_domains;  // the flag replaces the list
   domains.push_back(domain);
@@ -32,13 +38,15 @@ std::string setup_advice(const model::HttpsSettings& settings, const std::string
 
 std::string certificate_problem(const store::View& view, const std::string& host,
                                 model::WallTime now) {
-  const store::Row<model::Certificate> held = certificate_for(view, host);
+  store::Row<model::Certificate> held = certificate_for(view, host);
   if (held && held->issuer == model::kImportedIssuer) {
     const auto notice = std::min(kOwnNotice, (held->not_after - held->not_before) / 3);
     if (view.get(held->secret) && held->not_after - now > notice) return "";
     return "skep can't renew an imported certificate; replace it with `skep https import`";
   }
-  if (issuer_for(view.cluster()->https, host).empty())
+  const std::string ordered = ordered_name(view.cluster()->https, host);
+  held = orders_of(view, ordered);
+  if (issuer_for(view.cluster()->https, ordered).empty())
     return setup_advice(view.cluster()->https, host);
   if (!needs_certificate(view, host, now)) {
     const bool agrees = held->not_before <= now + std::chrono::hours(1) && now < held->not_after;
@@ -121,6 +129,49 @@ void add_closed_ports(const store::View& view, std::vector<NameState>& names) {
   }
 }
 
+// What is wrong with the rules of a location, or with the requests to it; else empty.
+std::string location_problem(const store::View& view, const Location& at) {
+  if (!at.problem.empty()) return "all requests get the status 503, because " + at.problem;
+  const model::Service& service = *at.route.service;
+  const store::Row<model::ServiceSpec> spec = view.spec_of(service);
+  bool can_log_in = !at.login;
+  view.each_task_of_service(
+      at.login ? at.login->id : model::ServiceId(), [&](const store::Row<model::Task>& task) {
+        can_log_in |= task->wanted() && task->status.state == model::TaskState::running;
+      });
+  if (!can_log_in)
+    return "all requests get the status 503, because the login service " + at.login->name +
+           " has no running task";
+  if (std::ranges::count(view.cluster()->failing_sites, service.name) > 0)
+    return "the last requests to " + service.name + " have all failed; " +
+           (at.login ? "see whether it and the login service " + at.login->name + " work"
+            : at.rules.scheme == Scheme::http
+                ? "if it speaks TLS or gRPC, set the label skep.https.scheme"
+                : "see whether it speaks what its label skep.https.scheme says");
+  const auto leads_to_site = [&](const model::PortConfig& port) {
+    return port.target == at.route.port && port.protocol == model::PortProtocol::tcp &&
+           port.address.bits >> 24 != 127;
+  };
+  if (at.rules.access != Access() && !spec->labels.contains(std::string(model::kAllowLabel)) &&
+      (std::ranges::any_of(service.ports, leads_to_site) ||
+       std::ranges::any_of(spec->task.host_ports, leads_to_site)))
+    return fmt::format(
+        "{} also publishes its port {}, where anybody gets past the site's rules; remove that port",
+        service.name, at.route.port);
+  return "";
+}
+
+bool proxies_are_current(const store::View& view) {
+  const store::Row<model::Service> proxy = view.service_by_name(kProxyService);
+  bool are_current = proxy != nullptr;
+  view.each_task_of_service(
+      proxy ? proxy->id : model::ServiceId(), [&](const store::Row<model::Task>& task) {
+        if (task->status.state == model::TaskState::running && !store::is_silent(view, task->node))
+          are_current &= task->status.reloaded_version == proxy->spec_version;
+      });
+  return are_current;
+}
+
 }  // namespace
 
 std::vector<NameState> name_states(const store::View& view, model::WallTime now) {
@@ -147,6 +198,13 @@ std::vector<NameState> name_states(const store::View& view, model::WallTime now)
     one.state = held->not_after <= now ? "expired" : is_starting ? "pending" : "valid";
   }
   add_closed_ports(view, names);
+  const bool are_current = proxies_are_current(view);
+  for (Location& at : locations(view)) {
+    NameState& one = *std::ranges::lower_bound(names, at.route.host, {}, &NameState::name);
+    if (one.problem.empty() || !at.problem.empty()) one.problem = location_problem(view, at);
+    one.is_applied = are_current;
+    one.locations.push_back(std::move(at));
+  }
   view.each<model::Certificate>([&](const store::Row<model::Certificate>& one) {
     if (one->issuer == model::kImportedIssuer && !used.contains(one->id))
       names.push_back({one->hosts[0], {}, one->issuer, one->not_after, "unused"});

@@ -2,7 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include "features/https/rules/routes.hpp"
+#include "features/https/rules/locations.hpp"
 
 namespace skep::https {
 
@@ -13,6 +13,8 @@ struct NameState {
   model::WallTime expires_at{};
   std::string_view state = "pending";  // or "valid", "expired"; without routes, "unused"
   std::string problem{};               // a sentence; empty if all is well, or just takes a moment
+  std::vector<Location> locations{};
+  bool is_applied = false;  // every proxy on a node that is up has read the stored routes and rules
 };
 
 // The names that services have, and those of the imported certificates that serve none; sorted.

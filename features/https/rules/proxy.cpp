@@ -21,32 +21,53 @@ namespace {
 
 constexpr const char* kProxyUser = "99";
 constexpr uint32_t kHaproxyReloadSignal = 12;  // SIGUSR2
+constexpr int64_t kProxyMemoryBytes = int64_t{1}
+                                      << 30;  // so that no flood takes a manager's memory
+// The last two of the ports that skep chooses from, so that a user's service is unlikely to want them.
+constexpr uint16_t kRelayPorts[] = {32766, 32767};
 
 template <class File>
 model::FileReference proxy_file(const File& file, const std::string& name) {
   return {file.id.str(), file.spec.name, "/run/secrets/" + name, kProxyUser, kProxyUser, 0400};
 }
 
-std::string proxy_config_name(const std::string& file) {
+std::string proxy_file_name(const std::string& file) {
   return std::string(kProxyService) + "-" + file;
 }
 
 // Sets the fields of the proxy's spec that don't depend on the sites.
-void describe_proxy(const model::HttpsSettings& settings, model::ServiceSpec& spec) {
+void describe_proxy(const model::Cluster& cluster, model::ServiceSpec& spec) {
+  const model::HttpsSettings& settings = cluster.https;
+  const std::string& key = cluster.https_keys.relay_key;
   spec.name = kProxyService;
   spec.mode = model::Global();
   spec.labels[std::string(model::kOnDrainLabel)] = "stay";  // managers are often drained
   spec.settings.stays_on_drain = true;
   spec.update = model::UpdateConfig{.order = model::UpdateOrder::start_first};
-  spec.endpoint = model::EndpointSpec{
-      .ports = {{.target = kClearPort, .published = 80}, {.target = kTlsPort, .published = 443}}};
+  spec.endpoint = model::EndpointSpec{.ports = {{.target = kClearPort, .published = 80},
+                                                {.target = kTlsPort, .published = 443},
+                                                {.target = kRelayedClearPort,
+                                                 .published = kRelayPorts[0],
+                                                 .relay_for = 80,
+                                                 .relay_key = key},
+                                                {.target = kRelayedTlsPort,
+                                                 .published = kRelayPorts[1],
+                                                 .relay_for = 443,
+                                                 .relay_key = key}}};
+  if (!spec.task.limits) spec.task.limits = model::Resources{.memory_bytes = kProxyMemoryBytes};
   spec.task.placement = model::Placement{.constraints = settings.entry_nodes};
   if (settings.entry_nodes.empty()) spec.task.placement->constraints = {"node.role==manager"};
   spec.task.restart = model::RestartPolicy{.delay = std::chrono::seconds(1)};
   spec.task.reload_signal = kHaproxyReloadSignal;
   model::ContainerSpec& container = spec.task.container;
   container.image = settings.image.empty() ? kShippedProxyImage : settings.image;
-  container.command = {"haproxy", "-W", "-db", "-f", "/run/secrets/haproxy.cfg"};
+  container.command = {"haproxy",
+                       "-W",
+                       "-db",
+                       "-f",
+                       "/run/secrets/haproxy.cfg",
+                       "-f",
+                       std::string("/run/secrets/") + kUsersFile};
   container.user = std::string(kProxyUser) + ":" + kProxyUser;
   container.read_only = true;
   container.capability_drop = {"ALL"};
@@ -98,13 +119,14 @@ bool takes_requests(const store::Row<model::Task>& task) {
   return task && task->wanted() && task->status.state == model::TaskState::running;
 }
 
-// Finds the sites whose tasks listen on different ports, because an update has changed the label
-// too. A virtual IP would lead to all of them on one port, so the proxy needs their own addresses.
-struct PortChanges {
-  // The running tasks of `route`, each with the port of its own spec, unless that is closed. Empty
-  // if all have the route's port, or if there are too many.
-  std::vector<Server> tasks_of(const store::View& view, const Route& route,
+// Finds the sites whose tasks the proxy must tell apart: sticky ones, and those whose tasks listen on
+// different ports, because an update has changed the label too. A virtual IP would lead to any of them.
+struct TaskLists {
+  // The running tasks of the location, each with the port of its own spec, unless that is closed.
+  // Empty if the virtual IP will do, or if there are too many.
+  std::vector<Server> tasks_of(const store::View& view, const Location& at,
                                model::NetworkId network) {
+    const Route& route = at.route;
     const model::Service& site = *route.service;
     const auto port_in = [&](const store::Row<model::ServiceSpec>& spec) {
       if (!parsed.contains(spec)) parsed[spec] = routes_in(spec->labels);
@@ -114,8 +136,9 @@ struct PortChanges {
       return route.port;
     };
     const auto differs = [&](uint16_t port) { return port != route.port; };
-    if (!site.rollout || (site.rollout->reached && site.rollout->completed_at) ||
-        std::ranges::none_of(view.specs_of(site.id), differs, port_in))
+    const bool is_updating = site.rollout && !(site.rollout->reached && site.rollout->completed_at);
+    if (!at.rules.is_sticky &&
+        (!is_updating || std::ranges::none_of(view.specs_of(site.id), differs, port_in)))
       return {};
     sites.insert(site.id);
     std::vector<Server> tasks;
@@ -127,17 +150,18 @@ struct PortChanges {
         if (own == nullptr || !takes_requests(task)) continue;
         const uint16_t port = port_in(view.spec_of(*task));
         any_differs |= differs(port);
-        if (!task->status.conditions.is_port_closed(port))
-          tasks.push_back({own->address.address, port});
+        if (!task->status.conditions.is_port_closed(port) && !task->status.is_unhealthy())
+          tasks.push_back({own->address.address, port, task->id});
       }
     }
-    if (!any_differs) return {};
+    if (!any_differs && !at.rules.is_sticky) return {};
     return tasks;
   }
 
   std::set<model::ServiceId> sites;  // those whose tasks were read
   std::map<store::Row<model::ServiceSpec>, std::vector<HttpsRoute>> parsed;  // each spec's label
-  int slots_left = 2000;  // for all routes; limits the leader's work and the configuration's size
+  int slots_left =
+      2000;  // for all locations; limits the leader's work and the configuration's size
 };
 
 // Whether the site's virtual IP may lead to tasks that aren't healthy yet (model::kStartupLabel),
@@ -161,32 +185,44 @@ bool lacks_healthy_task(const store::View& view, const model::Service& site) {
 // retries there, and passes it on as soon as a reload has brought the site's address back.
 constexpr Server kClosedServer{{0x7f000001}, 9};
 
-// Sets the proxy's networks and secrets, and returns the sites for its configuration.
-std::vector<Site> gather_sites(const store::View& view, model::TaskSpec& proxy,
-                               PortChanges& port_changes) {
-  std::vector<Site> sites;
+// Sets the proxy's networks and certificates, and returns the input for its configuration.
+ProxyInput gather_sites(const store::View& view, model::TaskSpec& proxy, TaskLists& task_lists) {
+  ProxyInput input;
   std::set<model::NetworkId> networks;
   std::set<model::SecretId> secrets;
+  const auto reach = [&](const model::Service& one) {
+    return reach_site(view, one, proxy, networks);
+  };
   proxy.container.secrets.clear();
-  for (const Route& route : routes(view)) {
-    const model::Service& service = *route.service;
-    const model::NetworkAddress virtual_ip = reach_site(view, service, proxy, networks);
-    sites.push_back({route, service.name, view.spec_of(service)->settings.drain_time,
-                     virtual_ip.address.address});
-    sites.back().tasks = port_changes.tasks_of(view, route, virtual_ip.network);
-    if (lacks_healthy_task(view, service)) sites.back().tasks = {kClosedServer};
-    const store::Row<model::Secret> secret = secret_for(view, route.host);
+  for (const Location& at : locations(view)) {
+    const model::Service& service = *at.route.service;
+    const model::NetworkAddress virtual_ip = reach(service);
+    Site& site = input.sites.emplace_back(Site{at, view.spec_of(service)->settings.drain_time});
+    site.servers = task_lists.tasks_of(view, at, virtual_ip.network);
+    if (lacks_healthy_task(view, service)) site.servers = {kClosedServer};
+    if (site.servers.empty() && virtual_ip.address.address)
+      site.servers = {{virtual_ip.address.address, at.route.port}};
+    if (at.login) site.login = {reach(*at.login).address.address, at.rules.access.login.port};
+    if (const model::SecretId id = at.rules.access.users;
+        id && at.problem.empty() && !input.users.contains(id))
+      input.users[id] = users_in(view, id).value();
+    const store::Row<model::Secret> secret = secret_for(view, at.route.host);
     if (!secret) continue;
-    sites.back().certificate = secret->id.str() + ".pem";
+    site.certificate = secret->id.str() + ".pem";
     if (secrets.insert(secret->id).second)
-      proxy.container.secrets.push_back(proxy_file(*secret, sites.back().certificate));
+      proxy.container.secrets.push_back(proxy_file(*secret, site.certificate));
+  }
+  const store::Row<model::Service> fallback = fallback_service(view);
+  if (const model::Ipv4 address = fallback ? reach(*fallback).address.address : model::Ipv4()) {
+    for (const uint16_t port : fallback_ports(view.spec_of(*fallback)->labels))
+      input.fallback.push_back({address, port});
   }
   proxy.networks.clear();
   // All count as internal, so the proxy can connect to nothing else. If it failed to join one, the
   // requests for that virtual IP would otherwise leave by the node's default route.
   for (const model::NetworkId id : networks)
     proxy.networks.push_back({.target = id.str(), .internal = true});
-  return sites;
+  return input;
 }
 
 class HttpsProxy final : public planner::Module {
@@ -212,16 +248,18 @@ class HttpsProxy final : public planner::Module {
     if (before && after && before->spec_version == after->spec_version &&
         before->virtual_ips == after->virtual_ips)
       return;
-    due_ |= watched_.erase(change.row().id) > 0 || lacks_ports_;
-    if (!after || (!view.spec_of(*after)->labels.contains(std::string(kHttpsLabel)) &&
-                   after->name != kProxyService))
+    due_ |= watched_.erase(change.row().id) > 0 || lacks_ports_ || has_logins_;
+    if (!after) return;
+    const model::Labels& labels = view.spec_of(*after)->labels;
+    if (!labels.contains(std::string(kHttpsLabel)) &&
+        !labels.contains(std::string(kFallbackLabel)) && after->name != kProxyService)
       return;
     watched_.insert(after->id);
     due_ = true;
   }
 
   void on_task(const store::View&, const planner::Change<model::Task>& change) override {
-    due_ |= port_changes_.sites.contains(change.row().service) &&
+    due_ |= task_lists_.sites.contains(change.row().service) &&
             (takes_requests(change.before) || takes_requests(change.after));
     const auto health_of = [](const store::Row<model::Task>& task) {
       const bool is_checked = task && task->status.health_checked;
@@ -242,30 +280,41 @@ class HttpsProxy final : public planner::Module {
   void decide(store::Draft& draft, model::WallTime, planner::Batch&) override {
     if (!std::exchange(due_, false) || !draft.cluster()) return;
     lacks_ports_ = false;
-    port_changes_ = {};
+    task_lists_ = {};
     const store::Row<model::Service> present = draft.service_by_name(kProxyService);
     model::ServiceSpec spec = present ? *draft.spec_of(*present) : model::ServiceSpec();
-    const auto files = haproxy_files(gather_sites(draft, spec.task, port_changes_),
-                                     draft.cluster()->https_keys.thumbprint);
-    if (spec.task.networks.empty()) {
-      if (present) draft.erase(present->id);
-      for (const auto& file : files) {
-        if (const auto old = draft.by_name<model::Config>(proxy_config_name(file.first)))
-          draft.erase(old->id);
-      }
-      return;
+    const ProxyInput input = gather_sites(draft, spec.task, task_lists_);
+    has_logins_ = std::ranges::any_of(input.sites, [](const Site& site) {
+      return !site.location.rules.access.login.name.empty();
+    });
+    if (spec.task.networks.empty()) return remove_proxy(draft, present);
+    if (model::Cluster cluster = *draft.cluster(); cluster.https_keys.relay_key.empty()) {
+      cluster.https_keys.relay_key = model::id_text(ids_.next());
+      draft.put(std::move(cluster));
     }
-    describe_proxy(draft.cluster()->https, spec);
+    describe_proxy(*draft.cluster(), spec);
     label_with_release(draft, spec.task);
     model::Service service =
         present ? *present : model::Service{.id = {ids_.next()}, .name = spec.name};
-    const auto ports = allocator::allocate_ports(draft, service.id, spec);
+    auto ports = allocator::allocate_ports(draft, service.id, spec);
+    if (!ports) {
+      for (model::PortConfig& port : spec.endpoint->ports) {
+        if (port.relay_for != 0) port.published = 0;  // any free port will do
+      }
+      ports = allocator::allocate_ports(draft, service.id, spec);
+    }
     lacks_ports_ = !ports;  // proxy_problem() tells the user
     if (!ports) return;
     service.ports = *ports;
-    spec.task.container.configs.clear();
-    for (const auto& [file, text] : files)
-      spec.task.container.configs.push_back(store_config(draft, file, text));
+    model::ContainerSpec& container = spec.task.container;
+    container.configs.clear();
+    for (const auto& [file, text] : haproxy_files(input, *draft.cluster())) {
+      if (file == kUsersFile) {
+        container.secrets.push_back(store_file<model::Secret>(draft, file, text));
+      } else {
+        container.configs.push_back(store_file<model::Config>(draft, file, text));
+      }
+    }
     if (present) {
       if (spec == *draft.spec_of(*present)) return;
       requests::begin_update(service, *draft.spec_of(*present), spec);
@@ -276,22 +325,34 @@ class HttpsProxy final : public planner::Module {
   }
 
  private:
-  // A config's data never changes, so new text makes a new config, which takes the old one's name.
-  model::FileReference store_config(store::Draft& draft, const std::string& file,
-                                    const std::string& text) {
-    const store::Row<model::Config> old = draft.by_name<model::Config>(proxy_config_name(file));
-    if (old && old->spec.data == text) return proxy_file(*old, file);
+  // A file's data never changes, so new text makes a new config or secret, which takes the old one's name.
+  template <class File>
+  model::FileReference store_file(store::Draft& draft, const std::string& name,
+                                  const std::string& text) {
+    const store::Row<File> old = draft.by_name<File>(proxy_file_name(name));
+    if (old && old->spec.data == text) return proxy_file(*old, name);
     if (old) draft.erase(old->id);
-    const model::Config config{{ids_.next()}, {}, {.name = proxy_config_name(file), .data = text}};
-    draft.put(config);
-    return proxy_file(config, file);
+    const File file{{ids_.next()}, {}, {.name = proxy_file_name(name), .data = text}};
+    draft.put(file);
+    return proxy_file(file, name);
+  }
+
+  static void remove_proxy(store::Draft& draft, const store::Row<model::Service>& proxy) {
+    if (proxy) draft.erase(proxy->id);
+    for (const auto& file : haproxy_files({}, *draft.cluster())) {
+      if (const auto old = draft.by_name<model::Config>(proxy_file_name(file.first)))
+        draft.erase(old->id);
+    }
+    if (const auto old = draft.by_name<model::Secret>(proxy_file_name(kUsersFile)))
+      draft.erase(old->id);
   }
 
   model::IdSource& ids_;
   std::set<model::ServiceId> watched_;  // the sites and the proxy
-  PortChanges port_changes_;
+  TaskLists task_lists_;
   bool due_ = false;
   bool lacks_ports_ = false;  // port 80 or 443 can't be published
+  bool has_logins_ = false;   // then any service may be one that a site names
 };
 
 }  // namespace

@@ -1,11 +1,12 @@
 // Finds routes and certificates by the store's tags, so services without the label cost nothing.
 // SPDX-License-Identifier: Apache-2.0
 #include "features/https/rules/routes.hpp"
-#include "core/base/text.hpp"
 
 #include <fmt/core.h>
 
 #include <algorithm>
+
+#include "core/base/text.hpp"
 
 namespace skep::https {
 namespace {
@@ -34,6 +35,11 @@ std::vector<store::Row<model::Service>> sites(const store::View& view) {
   return view.tagged<model::Service>(store::label_tag(kHttpsLabel));
 }
 
+store::Row<model::Service> fallback_service(const store::View& view) {
+  const auto all = view.tagged<model::Service>(store::label_tag(kFallbackLabel));
+  return all.empty() ? nullptr : all.front();
+}
+
 std::vector<Route> routes(const store::View& view) {
   std::vector<Route> all;
   for (const auto& service : sites(view)) {
@@ -47,12 +53,27 @@ std::vector<Route> routes(const store::View& view) {
   return all;
 }
 
+std::string ordered_name(const model::HttpsSettings& settings, const std::string& host) {
+  const std::string wildcard = wildcard_over(host);
+  return std::ranges::count(settings.dns_domains, wildcard) > 0 ? wildcard : host;
+}
+
+store::Row<model::Certificate> orders_of(const store::View& view, const std::string& name) {
+  for (const auto& one : view.tagged<model::Certificate>(store::certificate_tag(name))) {
+    if (one->issuer != model::kImportedIssuer) return one;
+  }
+  return nullptr;
+}
+
 store::Row<model::Certificate> certificate_for(const store::View& view, const std::string& host) {
-  const auto rank = [](const model::Certificate& one) {
-    return std::pair(one.issuer == model::kImportedIssuer, one.not_after);
+  const std::string ordered = ordered_name(view.cluster()->https, host);
+  const auto rank = [&](const model::Certificate& one) {
+    const bool is_imported = one.issuer == model::kImportedIssuer;
+    return std::tuple(is_imported, static_cast<bool>(one.secret),
+                      !is_imported && one.hosts[0] == ordered, one.not_after);
   };
   store::Row<model::Certificate> best;
-  for (const std::string& name : {host, "*." + host.substr(host.find('.') + 1)}) {
+  for (const std::string& name : {host, wildcard_over(host)}) {
     for (const auto& one : view.tagged<model::Certificate>(store::certificate_tag(name))) {
       if (!best || rank(*best) < rank(*one)) best = one;
     }
@@ -67,6 +88,13 @@ store::Row<model::Secret> secret_for(const store::View& view, const std::string&
 
 Status check_routes(const store::View& view, const model::ServiceSpec& spec,
                     const std::set<std::string>& changing) {
+  if (!fallback_ports(spec.labels).empty()) {
+    const store::Row<model::Service> other = fallback_service(view);
+    if (other && other->name != spec.name && !changing.contains(other->name))
+      return fail(ErrorKind::conflict, "label skep.https.fallback: service " + other->name +
+                                           " is the fallback already; remove its label first");
+    SKEP_TRY(check_proxy_ports(view, spec));
+  }
   const std::vector<HttpsRoute> own = routes_in(spec.labels);
   size_t count = own.size();
   if (count == 0) return {};

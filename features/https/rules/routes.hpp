@@ -27,11 +27,22 @@ struct Route : HttpsRoute {
 // The services that have the label.
 std::vector<store::Row<model::Service>> sites(const store::View& view);
 
+// The service with the label skep.https.fallback, or null.
+store::Row<model::Service> fallback_service(const store::View& view);
+
 // The routes of all services, sorted by host. A host's longer paths come first.
 std::vector<Route> routes(const store::View& view);
 
-// The certificate for `host`: an administrator's own if one covers it, or else the row of the
-// host's orders, which may have no secret yet. Null if there is neither.
+// The name whose certificate skep gets for `host`: the wildcard over it if the settings ask for
+// that, and otherwise `host` itself.
+std::string ordered_name(const model::HttpsSettings& settings, const std::string& host);
+
+// The row of the orders for `name`, which is an ordered_name(); null if there was none yet.
+store::Row<model::Certificate> orders_of(const store::View& view, const std::string& name);
+
+// The certificate for `host`: an administrator's own if one covers it, or else the one that skep has
+// ordered. Until that exists, any other that covers `host` serves. May be a row that has no secret
+// yet, or null.
 store::Row<model::Certificate> certificate_for(const store::View& view, const std::string& host);
 
 // The secret with the chain and the key for `host`, in PEM; null if there is none yet. Several
@@ -39,7 +50,7 @@ store::Row<model::Certificate> certificate_for(const store::View& view, const st
 store::Row<model::Secret> secret_for(const store::View& view, const std::string& host);
 
 // Checks that a service may have the routes of `spec`. The present routes of the services in
-// `changing` don't count. Errors: conflict if a name, a path or a port of the proxy is taken;
+// `changing` don't count. Errors: conflict if a name, a path, the fallback or a port of the proxy is taken;
 // too_large beyond kRoutesMax.
 Status check_routes(const store::View& view, const model::ServiceSpec& spec,
                     const std::set<std::string>& changing);

@@ -2,6 +2,7 @@
 
 SPDX-License-Identifier: Apache-2.0
 """
+import contextlib
 import os
 import pathlib
 import shutil
@@ -20,12 +21,25 @@ pytestmark = [pytest.mark.cluster(3), pytest.mark.endurance, needs("pebble", "ua
 def ca(marked_cluster, tmp_path_factory):
     node1.promote(node2, node3)
     node1.skep("network create -d overlay sites")
-    with Pebble(tmp_path_factory.mktemp("ca"), node2) as pebble:
+    with Pebble(tmp_path_factory.mktemp("ca"), node2, binds_accounts=True) as pebble:
         yield pebble
 
 
 def wait_for_problem(name, pattern):
     eventually(lambda: listed(node1, name)["Problem"], Matching(pattern), within_s=90)
+
+
+@contextlib.contextmanager
+def before_uacme(script):
+    """The leader runs `script` before each uacme. Yields a folder, which is $folder there and has the real program."""
+    leader, uacme = node1.leader(), shutil.which("uacme")
+    with tempfile.TemporaryDirectory(dir="/tmp") as folder:
+        pathlib.Path(folder, "script").write_text(f'#!/bin/sh\nfolder={folder}\n{script}\nexec {shutil.copy(uacme, folder)} "$@"\n')
+        leader.shell(f"chmod 1777 {folder} && chmod 755 {folder}/script && mount --bind {folder}/script {uacme}")
+        try:
+            yield pathlib.Path(folder)
+        finally:
+            leader.run("umount -l", uacme)
 
 
 def test_the_guide_is_followed(ca, tmp_path):
@@ -154,19 +168,30 @@ def test_a_leader_that_is_killed_in_an_order_costs_no_second_certificate(ca):
     assert ca.issued() == [*issued, new] and ca.orders() == orders + 2
 
 
+@after(test_a_site_that_comes_back_has_its_old_certificate)
+def test_after_a_break_in_one_command_replaces_every_key(ca):
+    def state():
+        return node1.skep("https ca"), curl(f"{node2.address}/.well-known/acme-challenge/a")
+
+    create_site(node1, "private", "private.home.arpa")
+    before, old = state(), served("shop.example.com", ca.root)
+    served("private.home.arpa", before[0])
+    # The thief's turn comes right after each deactivation.
+    thief = 'case $* in *deactivate) $folder/uacme "$@"; ended=$?; all=$*; $folder/uacme ${all% *} issue shop.example.com >>$folder/thief 2>&1; exit $ended; esac'
+    with before_uacme(thief) as folder:
+        node2.skep("https rotate")
+        served("shop.example.com", ca.root, other_than=old, within_s=120)
+        eventually(lambda: "former ACME account" not in node1.skep("status", check=False))
+        assert "deactivated" in (folder / "thief").read_text()
+    assert not set(before) & set(state())
+    served("private.home.arpa", state()[0])
+
+
 def test_an_order_goes_on_if_uacme_stops_at_a_challenge_without_a_token(ca):
     """Debian's pebble offers no such challenge, so a script fails once as uacme does."""
-    leader, uacme = node1.leader(), shutil.which("uacme")
     node1.skep(f"https setup --agree-tos {ca.flags}")
     point("shuffled.test", node2.address)
-    with tempfile.TemporaryDirectory(dir="/tmp") as folder:
-        pathlib.Path(folder, "script").write_text(f"""#!/bin/sh
-            case $* in *shuffled.test) mkdir {folder}/failed && echo uacme: failed to parse challenge && exit 2; esac
-            exec {shutil.copy(uacme, folder)} "$@"\n""")
-        leader.shell(f"chmod 1777 {folder} && chmod 755 {folder}/script && mount --bind {folder}/script {uacme}")
-        try:
-            create_site(node1, "shuffled", "shuffled.test")
-            eventually(lambda: os.path.exists(f"{folder}/failed"), within_s=60)
-            served("shuffled.test", ca.root, within_s=45)  # a second order would begin after 60 s
-        finally:
-            leader.run("umount -l", uacme)
+    with before_uacme("case $* in *shuffled.test) mkdir $folder/failed && echo uacme: failed to parse challenge && exit 2; esac") as folder:
+        create_site(node1, "shuffled", "shuffled.test")
+        eventually((folder / "failed").exists, within_s=60)
+        served("shuffled.test", ca.root, within_s=45)  # a second order would begin after 60 s

@@ -13,20 +13,11 @@ import pytest
 
 import images
 from harness import Matching, curl, eventually, node1, node2, run_in
-from sites import PROXY, Sites, Visitor, echoes
+from sites import PROXY, Sites, Visitor, deploy, echoes, push_site, site
 from traffic import OUTSIDE, OUTSIDE_ADDRESS, inside
 
 pytestmark = [pytest.mark.endurance, pytest.mark.cluster(2)]
 TCP_REPAIR = 19  # with this option, a socket closes without telling its peer
-
-
-def site(name, label, order="start-first"):
-    return {"image": "site", "init": True, "environment": {"NAME": name}, "labels": {"skep.https": label},
-            "deploy": {"placement": {"constraints": ["node.role==worker"]}, "update_config": {"order": order, "monitor": "1s"}}}
-
-
-def deploy(stack, network=None, **services):
-    node1.skep("stack deploy -c -", stack, input=json.dumps({"services": services, "networks": {"default": network or {}}}), timeout_s=300)
 
 
 def in_proxy(*command, **options):
@@ -37,8 +28,7 @@ def in_proxy(*command, **options):
 
 @pytest.fixture(scope="module")
 def sites():
-    images.push("notes", "site", {"Cmd": ["python3", "/app/main.py"], "Healthcheck": None, "Volumes": None},
-                {"/app/main.py": images.source("echo_site.py")})
+    push_site()
     client = Sites()
     deploy("shop", web=site("web", "shop.test,www.shop.test:8000"), api=site("api", "shop.test:8000/api,api.test:8000/v1"))
     for host in "shop.test", "www.shop.test", "api.test":

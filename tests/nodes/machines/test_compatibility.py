@@ -88,17 +88,19 @@ def test_the_routes_for_stacks_jobs_and_the_status_keep_their_fields(node):
 
 def test_the_routes_for_https_keep_their_fields(node, tmp_path):
     settings = {"Directory": "https://127.0.0.1:1/", "DirectoryCA": "", "Email": "ann@example.com", "SkipCheck": True, "PrivateDomains": ["test"],
-                "Image": BUSYBOX, "EntryNodes": ["node.labels.entry==true"]}
+                "Image": BUSYBOX, "EntryNodes": ["node.labels.entry==true"], "Trust": ["192.0.2.1"], "ProxyProtocol": True,
+                "DNSProvider": "any", "DNSDomains": ["example.com"], "DNSResolvers": ["192.0.2.2"], "DNSImage": "lego@sha256:" + "0" * 64}
     node.post("/skep/v1/https/settings", settings | {"AgreeTOS": True})
     node.skep("network create -d overlay sites")
     node.skep("service create -d --name site --replicas 0 --network sites -l skep.https=a.test:81/shop", BUSYBOX)
     node.post("/skep/v1/https/certificates", b"".join(pathlib.Path(one).read_bytes() for one in self_signed(tmp_path / "a", "DNS:a.test")))
     name = {"Name": "a.test", "Routes": [{"Path": "/shop", "Service": "site", "Port": 81}], "State": str, "Issuer": "imported",
-            "ExpiresAt": str, "Problem": str}
-    check(node.get("/skep/v1/https"), {"Settings": settings, "PrivateCA": str, "Names": [name]})
+            "ExpiresAt": str, "Problem": str, "Applied": bool, "Access": [{"Path": "/shop", "Allow": [], "Password": False, "Login": ""}]}
+    check(node.get("/skep/v1/https"), {"Settings": settings, "Fallback": "", "PrivateCA": str, "Names": [name]})
     node.delete("/skep/v1/https/certificates/a.test")
     eventually(lambda: node.get("/skep/v1/https")["Names"][0]["Issuer"], "private")
     node.post("/skep/v1/https/certificates/a.test/renew")
+    node.post("/skep/v1/https/rotate")
 
 
 @pytest.mark.endurance

@@ -15,6 +15,7 @@ from traffic import socket_in
 
 OUTSIDE = "10.77.0.1"
 DIRECTORY = f"https://{OUTSIDE}:14000/dir"
+EAB_KEY = "dGhlIGtleSBvZiB0aGUgYmluZGluZyBpbiB0aGUgdGVzdHMh"
 EC_KEY = "ec -pkeyopt ec_paramgen_curve:P-256"
 
 
@@ -72,24 +73,32 @@ def point(name, address):
 
 
 class Pebble(contextlib.ExitStack):
-    """Within `with`: a CA whose certificates last `life_s`. For it, every name leads to the node `entry`."""
+    """Within `with`: a CA whose certificates last `life_s`. For it, every name leads to the node `entry`.
 
-    def __init__(self, folder, entry, life_s=90 * 86400):
+    Without `entry`, it asks `dns_server`. With `binds_accounts`, it needs an external account binding.
+    """
+
+    def __init__(self, folder, entry=None, life_s=90 * 86400, dns_server="127.0.0.1:8053", binds_accounts=False):
         super().__init__()
+        self.dns_server = dns_server
         self.log, self.config, self.entry = folder / "pebble.log", folder / "pebble.json", entry
         self.tls = self_signed(folder / "pebble", f"IP:{OUTSIDE}")
         self.flags = f"--directory {DIRECTORY} --directory-ca {self.tls[0]}"
+        if binds_accounts:
+            (folder / "eab.key").write_text(EAB_KEY + "\n")
+            self.flags += f" --eab-id one --eab-key-file {folder / 'eab.key'}"
         self.config.write_text(json.dumps({"pebble": {
+            "externalAccountBindingRequired": binds_accounts, "externalAccountMACKeys": {"one": EAB_KEY},
             "listenAddress": f"{OUTSIDE}:14000", "managementListenAddress": f"{OUTSIDE}:15000", "httpPort": 80, "tlsPort": 443,
             "certificate": self.tls[0], "privateKey": self.tls[1], "certificateValidityPeriod": life_s}}))
 
     def __enter__(self):
-        self.dns = self.enter_context(background(
+        self.dns = self.entry and self.enter_context(background(
             *FROM_OUTSIDE, "pebble-challtestsrv", f"-defaultIPv4={self.entry.address}",
             *"-defaultIPv6= -http01= -https01= -tlsalpn01=".split(), output=os.devnull,
             start_new_session=True))  # while it is stopped, the end of our parent would send it SIGHUP
         self.enter_context(background(
-            *FROM_OUTSIDE, "pebble", "-config", self.config, "-dnsserver", "127.0.0.1:8053", output=self.log,
+            *FROM_OUTSIDE, "pebble", "-config", self.config, "-dnsserver", self.dns_server, output=self.log,
             env={"PATH": os.environ["PATH"], "PEBBLE_VA_NOSLEEP": "1", "PEBBLE_AUTHZREUSE": "0"}))
         self.root = eventually(lambda: curl("--cacert", self.tls[0], f"https://{OUTSIDE}:15000/roots/0"))
         return self

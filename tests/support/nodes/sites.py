@@ -5,13 +5,38 @@ SPDX-License-Identifier: Apache-2.0
 import base64
 import collections
 import http.client
+import json
 import socket
 import ssl
+import subprocess
 
+import images
 from harness import Lost, Repeated, eventually, node1
 from traffic import OUTSIDE, inside
 
 PROXY = "skep-system-https"
+
+
+def push_site():
+    """Pushes the image `site`, which runs echo_site.py."""
+    images.push("notes", "site", {"Cmd": ["python3", "/app/main.py"], "Healthcheck": None, "Volumes": None},
+                {"/app/main.py": images.source("echo_site.py")})
+
+
+def site(name, label, order="start-first", rules=None, **keys):
+    """A service of a Compose file. The keys of `rules` lack their "skep.https."."""
+    labels = {"skep.https": label} | {f"skep.https.{key}": value for key, value in (rules or {}).items()}
+    return {"image": "site", "init": True, "environment": {"NAME": name}, "labels": labels,
+            "deploy": {"placement": {"constraints": ["node.role==worker"]}, "update_config": {"order": order, "monitor": "1s"}},
+            **keys}
+
+
+def deploy(stack, network=None, secrets=None, flags="", fails=None, **services):
+    """`secrets` has the path of each secret's file."""
+    project = {"services": services, "networks": {"default": network or {}},
+               "secrets": {name: {"file": str(path)} for name, path in (secrets or {}).items()}}
+    return node1.skep(f"stack deploy {flags} -c -", stack, input=json.dumps(project), timeout_s=300, fails=fails,
+                      stderr=subprocess.STDOUT)
 
 
 class Sites:
@@ -39,7 +64,7 @@ class Sites:
         web = self.connect(host, node)
         web.request("GET", path, headers=headers or {})
         answer = web.getresponse()
-        assert answer.status == status
+        assert answer.status == status, f"status {answer.status}"
         return answer.read().decode()
 
     def wait_for(self, host, path="/", node=node1):

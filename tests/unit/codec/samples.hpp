@@ -9,8 +9,8 @@ namespace skep::samples {
 
 inline const model::Meta kMeta{77, 70, {1'700'000'000'000'000'001}, {1'700'000'000'000'000'002}};
 inline const model::NetworkAddress kAddress{{{15, 16}}, {{0x0a000105}, 24}};
-inline const model::PortConfig kPort{"dns", model::PortProtocol::udp, 53,
-                                     5353,  model::PublishMode::host, {0x7f000001}};
+inline const model::PortConfig kPort{
+    "dns", model::PortProtocol::udp, 53, 5353, model::PublishMode::host, {0x7f000001}, 443, "key"};
 
 inline model::Cluster cluster() {
   model::Cluster c;
@@ -45,9 +45,23 @@ inline model::Cluster cluster() {
   c.users = {{"alice", model::Role::deploy, "digest", {98}}};
   c.user_root_pem = "users' root";
   c.user_root_key_pem = "users' key";
-  c.https = {"https://ca.test", "roots",   "a@b.test",           true,
-             {"lan"},           "proxy:1", {"node.role==worker"}};
-  c.https_keys = {"account key", "thumbprint", "sites' root", "sites' key"};
+  c.https = {"https://ca.test",
+             "roots",
+             "a@b.test",
+             true,
+             {"lan"},
+             "proxy:1",
+             {"node.role==worker"},
+             {"192.0.2.0/24"},
+             true,
+             "ovh",
+             {"b.test"},
+             {"ns.test"},
+             "lego:1"};
+  c.https_keys = {"account key", "thumbprint", "sites' root", "sites' key",
+                  "DNS key",     {"old"},      "relay"};
+  c.https_credentials = {"A=b", "id", "key"};
+  c.failing_sites = {"web"};
   c.backups = {3,        "/backups",           "{}",     {{1, 2}}, "@daily",
                "last=2", {{4}, {5}, {6}, {7}}, {{3, 4}}, "1MB",    {8}};
   c.backups.runs = {{{1}, {2}, "4f2a91c0", true, 3, "full"}};
@@ -262,6 +276,7 @@ inline model::Task task() {
   t.returns_to = t.node;
   t.is_first_failure = true;
   t.status.unwritten_folders = {"web_conf"};
+  t.status.reloaded_version = 2;
   t.status.conditions.set(
       {model::ConditionKind::unhealthy, "sick", {true, true, true, true}, {80, 81}});
   t.status.nonlocal_volumes = {"share"};

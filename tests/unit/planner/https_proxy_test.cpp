@@ -90,8 +90,8 @@ TEST_CASE_METHOD(ProxyWorld, "the proxy stays on a site's old network as long as
 TEST_CASE_METHOD(ProxyWorld, "an old task keeps its port only if the update replaces it") {
   const auto has_server = [&](const model::NetworkAddress& one, const std::string& port) {
     const auto config = store().by_name<model::Config>("skep-system-https-haproxy.cfg");
-    const std::string last = config->spec.data.substr(config->spec.data.rfind("server task"));
-    return last.starts_with("server task0 " + one.address.address.str() + ":" + port + " ");
+    const std::string last = config->spec.data.substr(config->spec.data.rfind("server once"));
+    return last.starts_with("server once0 " + one.address.address.str() + ":" + port + " ");
   };
   const model::NetworkAddress old_task = tasks(first_site).at(0)->addresses.at(0);
   const model::NetworkAddress virtual_ip = store().service(first_site)->virtual_ips.at(0);
@@ -144,12 +144,41 @@ TEST_CASE_METHOD(ProxyWorld, "a site without a virtual IP is told what it needs"
   CHECK(message_of(add_service(by_dns)).ends_with("endpoint mode vip"));
 }
 
-TEST_CASE_METHOD(ProxyWorld, "a list of clients that wouldn't protect a site is refused") {
-  model::ServiceSpec limited = site("b", "a");
-  limited.labels["skep.publish.allow"] = "192.0.2.0/24";
-  CHECK(message_of(add_service(limited)).ends_with("remove one of the two labels"));
-  limited.endpoint->ports = {{.target = 22, .published = 2222}};
-  CHECK(add_service(limited));
+TEST_CASE_METHOD(ProxyWorld, "a rule is applied once every proxy has read it") {
+  model::ServiceSpec limited = site("a", "a");
+  limited.labels["skep.https.allow"] = "192.0.2.0/24";
+  REQUIRE(update(first_site, limited));
+  model::TaskStatus status = proxy_task().status;
+  for (const uint64_t behind : {1, 0}) {
+    status.reloaded_version = proxy()->spec_version - behind;
+    report_status(proxy_task(), status);
+    CHECK(https::name_states(store(), now()).at(0).is_applied == (behind == 0));
+  }
+}
+
+TEST_CASE_METHOD(ProxyWorld, "a site can't make the proxy call a service on another network") {
+  REQUIRE(add_network("b"));
+  start(attached("database", 1, {"b"}));
+  model::ServiceSpec curious = site("a", "a");
+  curious.labels["skep.https.forward-auth"] = "database:9200/_search";
+  REQUIRE(update(first_site, curious));
+  CHECK_THAT(https::name_states(store(), now()).at(0).problem,
+             Catch::Contains("must share a network"));
+  CHECK(proxy_task().addresses.size() == 1);
+}
+
+TEST_CASE("a file of users has only bcrypt hashes of a bounded cost") {
+  const std::string digest(53, 'a');
+  const auto refusal = [](const std::string& text) {
+    return message_of(https::parse_users_file(text));
+  };
+  CHECK(https::parse_users_file("# staff\r\nann:$2y$05$" + digest + "\r\n\n")->size() == 1);
+  CHECK(refusal("").starts_with("it has no user"));
+  CHECK(refusal("\nann:secret").starts_with("line 2 isn't a user with a bcrypt hash"));
+  CHECK(refusal("ann:$2y$05$" + digest.substr(1) + "'").starts_with("line 1 isn't"));
+  CHECK(refusal("a'n:$2y$05$" + digest).starts_with("line 1 needs a user's name"));
+  CHECK(refusal("ann:$2y$13$" + digest).starts_with("line 1 needs a cost"));
+  CHECK(refusal("a:$2y$05$" + digest + "\na:$2b$05$" + digest).starts_with("line 2 repeats"));
 }
 
 TEST_CASE_METHOD(ProxyWorld, "a name has a problem while a failed update keeps an old proxy") {

@@ -1,4 +1,4 @@
-// The names that the HTTPS proxy serves: where each leads, when its certificate expires, and what is wrong with it.
+// The names that the HTTPS proxy serves: where each leads, who may reach it, when its certificate expires, and what is wrong with it.
 // SPDX-License-Identifier: Apache-2.0
 import { cluster } from "../api/cluster";
 import { useGet } from "../api/hooks";
@@ -13,11 +13,22 @@ const ISSUERS: Record<string, string> = { acme: "ACME", private: "private CA", i
 interface HttpsName {
   Name: string;
   Routes: { Path: string; Service: string; Port: number }[];
+  Access: { Path: string; Allow: string[]; Password: boolean; Login: string }[];
   Issuer: string;
   ExpiresAt: string | null;
   State: keyof typeof TONES;
   Problem: string;
 }
+
+const Visitors = ({ Access }: HttpsName) =>
+  Access.map(({ Path, Allow, Password, Login }) => {
+    const checks = [Allow.length > 3 ? `${Allow.length} ranges` : Allow.join(", "), Password && "password", Login && `login at ${Login}`];
+    return (
+      <div title={Allow.join(", ")}>
+        {Path && <code>{printable(Path)}</code>} {printable(checks.filter(Boolean).join(" and ") || "everybody")}
+      </div>
+    );
+  });
 
 const Certificate = ({ State, Problem, ExpiresAt, Issuer }: HttpsName) => (
   <>
@@ -58,6 +69,7 @@ export function HttpsNames({ services }: { services: Service[] }) {
                 <a href={href("services", Service)}>{Service}</a> <code>{printable(`:${Port}${Path}`)}</code>
               </div>
             )),
+          Access: Visitors,
           Certificate,
         }}
       />

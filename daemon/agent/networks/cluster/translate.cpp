@@ -208,8 +208,15 @@ ports::WantedPorts wanted_ports(const endpoints::Table& table) {
   ports::WantedPorts wanted;
   for (const ServiceEntry* service : table.all<ServiceEntry>()) {
     const std::vector<std::string> clients = model::allowed_ipv6(service->allowed_clients);
-    for (const model::PortConfig& port : published_ports(*service, table))
-      wanted[port.on_node()].ipv6_clients = clients;
+    for (const model::PortConfig& port : published_ports(*service, table)) {
+      if (port.relay_for == 0) {
+        wanted[port.on_node()].ipv6_clients = clients;
+        continue;
+      }
+      wanted[port.on_node()].ipv6_clients.clear();
+      wanted[model::Port{port.relay_for}].relay_port = port.published;
+      wanted[model::Port{port.relay_for}].relay_key = port.relay_key;
+    }
   }
   return wanted;
 }

@@ -7,6 +7,7 @@ import hashlib
 import http.server
 import json
 import os
+import ssl
 import time
 
 
@@ -23,13 +24,20 @@ class Handler(http.server.BaseHTTPRequestHandler):
                              b"Sec-WebSocket-Accept: %s\r\n\r\n" % base64.b64encode(hashlib.sha1(key.encode()).digest()))
             while data := self.connection.recv(99):
                 self.wfile.write(data)
-        elif self.path == "/request":
-            self.answer(json.dumps({"headers": self.headers.items(), "from": self.client_address}))
+        elif self.path.endswith("/request"):
+            self.answer(json.dumps({"headers": self.headers.items(), "from": self.client_address, "path": self.path,
+                                    "task": os.uname().nodename}))
+        elif self.path == "/form":
+            self.answer("<!doctype html><form method=post action=/crash><input name=a><button>Pay</button></form>")
         else:
             self.answer(f"{os.environ['NAME']} {self.path}")
 
     def do_POST(self):
         self.rfile.read(int(self.headers["Content-Length"]))
+        if self.path.startswith("/crash"):
+            print("carried out", flush=True)
+            self.close_connection = True
+            return
         time.sleep(0.2)  # so that a task which still gets requests is stopped in the middle of one
         self.answer(os.environ["NAME"])
 
@@ -44,4 +52,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 
 time.sleep(1)
-http.server.ThreadingHTTPServer(("", int(os.environ.get("PORT", 8000))), Handler).serve_forever()
+server = http.server.ThreadingHTTPServer(("", int(os.environ.get("PORT", 8000))), Handler)
+if os.path.exists("/run/secrets/tls"):
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain("/run/secrets/tls")
+    server.socket = tls.wrap_socket(server.socket, server_side=True, do_handshake_on_connect=False)
+server.serve_forever()

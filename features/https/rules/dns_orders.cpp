@@ -1,0 +1,242 @@
+// An order is in progress while its row has `next_key`. Its job then says how far it is.
+// SPDX-License-Identifier: Apache-2.0
+#include "features/https/rules/dns_orders.hpp"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+
+#include "core/base/printable.hpp"
+#include "core/base/text.hpp"
+#include "core/requests/requests.hpp"
+#include "core/rules/image_reference.hpp"
+#include "features/https/rules/certificates.hpp"
+
+namespace skep::https {
+namespace {
+
+constexpr size_t kDnsJobsMax = 4;                     // at once
+constexpr std::chrono::minutes kDnsOrderTimeMax{30};  // some providers take 20 to publish a record
+constexpr const char* kJobUser = "98";
+
+// lego 5 wants its flags after the command, and lego 4 before it. They also differ in the names of
+// the binding's flags, and in where they look for the account's key.
+constexpr const char* kJobScript = R"sh(set -e
+while IFS= read -r line; do [ -z "$line" ] || export "$line"; done </run/secrets/variables
+account=$LEGO_PATH/accounts/$ACCOUNT
+mkdir -p "$account/keys"
+for folder in "$account" "$account/keys"; do cp /run/secrets/account.key "$folder/${account##*/}.key"; done
+PATH=/:$PATH
+case $(lego --help) in
+  *--accept-tos*) set -- "$@" ${EAB_ID:+--eab --kid "$EAB_ID" --hmac "$EAB_KEY"} run ;;
+  *) set -- run "$@" ${EAB_ID:+--eab --eab.kid "$EAB_ID" --eab.hmac "$EAB_KEY"} ;;
+esac
+lego "$@" >&2
+for file in "$LEGO_PATH"/certificates/*.crt; do
+  case $file in *.issuer.crt) ;; *) cat "$file" ;; esac
+done
+)sh";
+
+// The provider's variables as lines of NAME=VALUE, without comments and quotes. Errors: invalid.
+Result<std::string> provider_variables(const std::string& text) {
+  std::string lines;
+  size_t number = 0;
+  for (const std::string& whole : model::split(text, '\n')) {
+    const std::string_view line = model::trimmed(whole);
+    ++number;
+    if (line.empty() || line.starts_with('#')) continue;
+    const std::string_view name = line.substr(0, line.find('='));
+    if (name == line || name.empty() || name[0] <= '9' || !model::is_alphanumeric(name, "_"))
+      return fail(ErrorKind::invalid,
+                  fmt::format("line {} of the provider's keys isn't NAME=VALUE", number));
+    std::string_view value = line.substr(name.size() + 1);
+    if (value.size() > 1 && value.front() == value.back() && (value[0] == '"' || value[0] == '\''))
+      value = value.substr(1, value.size() - 2);
+    lines += fmt::format("{}={}\n", name, value);
+  }
+  return lines;
+}
+
+// The spec of a job, without its name and its secrets.
+model::ServiceSpec job_spec(const model::HttpsSettings& settings) {
+  model::ServiceSpec spec;
+  spec.mode = model::ReplicatedJob();
+  spec.labels[std::string(model::kOnDrainLabel)] = "stay";  // managers are often drained
+  spec.task.placement = model::Placement{.constraints = {"node.role==manager"}};
+  spec.task.restart = model::RestartPolicy{.condition = model::RestartCondition::none};
+  model::ContainerSpec& container = spec.task.container;
+  container.image = settings.dns_image;
+  container.command = {"sh", "-c", kJobScript, "sh"};
+  container.args = {"--accept-tos",       "--server", settings.directory,         "--email",
+                    settings.email,       "--csr",    "/run/secrets/request.pem", "--dns",
+                    settings.dns_provider};
+  for (const std::string& one : settings.dns_resolvers)
+    container.args.insert(container.args.end(), {"--dns.resolvers", one});
+  const std::string server =
+      model::replace_all(model::split(settings.directory, '/').at(2), ":", "_");
+  container.env = {"LEGO_PATH=/tmp/lego", "ACCOUNT=" + server + "/" + settings.email};
+  if (!settings.directory_ca.empty())
+    container.env.emplace_back("LEGO_CA_CERTIFICATES=/run/secrets/roots.pem");
+  container.mounts = {{.type = model::MountType::tmpfs, .target = "/tmp"}};
+  container.user = std::string(kJobUser) + ":" + kJobUser;
+  container.read_only = true;
+  container.capability_drop = {"ALL"};
+  container.privileges.no_new_privileges = true;
+  container.stop_signal = "SIGKILL";
+  return spec;
+}
+
+// The step for an order in progress; nullopt while its job is at work.
+std::optional<DnsStep> step_of_order(const store::View& view, const model::Certificate& order,
+                                     model::WallTime now) {
+  DnsStep step{DnsStep::Kind::fail, order.hosts[0]};
+  const store::Row<model::Service> job = view.service(order.dns_job);
+  const store::Row<model::Secret> key = view.get(order.next_key);
+  view.each_task_of_service(order.dns_job, [&](const store::Row<model::Task>& task) {
+    if (!step.task || step.task->meta.created_at < task->meta.created_at) step.task = task;
+  });
+  const model::TaskStatus status = step.task ? step.task->status : model::TaskStatus();
+  if (!job || !key) {
+    step.problem = "the job that ran lego was removed";
+  } else if (std::chrono::abs(now - order.ordered_at) > kDnsOrderTimeMax) {
+    step.problem = "the job that runs lego took over 30 minutes";
+    if (status.conditions.worst()) step.problem += ": " + status.error();
+  } else if (status.state == model::TaskState::complete) {
+    step.kind = DnsStep::Kind::collect;
+    step.key_pem = key->spec.data;
+  } else if (status.state == model::TaskState::failed && status.container) {
+    // lego's own words may quote a key.
+    step.problem =
+        "lego has failed, as it does if the provider refuses its keys; see why with `skep service "
+        "logs " +
+        job->name + "`";
+  } else if (step.task && (step.task->ended() || !step.task->wanted())) {
+    step.problem =
+        "lego couldn't run: " + (status.conditions.worst() ? status.error() : "its node has left");
+  } else {
+    return std::nullopt;
+  }
+  return step;
+}
+
+}  // namespace
+
+Status check_dns_settings(const model::HttpsSettings& settings,
+                          const model::HttpsCredentials& credentials) {
+  const auto refuse = [](const std::string& why) {
+    return fail(ErrorKind::invalid, model::printable(why));
+  };
+  if (credentials.eab_id.empty() != credentials.eab_key.empty() ||
+      !model::is_alphanumeric(credentials.eab_id + credentials.eab_key, "-_=.+/"))
+    return refuse(
+        "an external account binding needs --eab-id and the key in --eab-key-file, as your CA "
+        "shows them");
+  SKEP_TRY(provider_variables(credentials.dns_keys));
+  if (settings.dns_provider.empty() != settings.dns_domains.empty())
+    return refuse(
+        "DNS-01 needs both --dns with lego's name for your provider, and --dns-domain; to turn it "
+        "off, clear both");
+  if (settings.dns_provider.empty()) return {};
+  if (!model::is_alphanumeric(settings.dns_provider))
+    return refuse("'" + settings.dns_provider +
+                  "' isn't the name of a provider, such as cloudflare");
+  if (settings.directory.empty() || settings.email.empty())
+    return refuse("DNS-01 needs an ACME account with an address; add --agree-tos and --email");
+  for (const std::string& domain : settings.dns_domains) {
+    if (!is_site_name(domain))
+      return refuse("'" + domain + "' isn't a domain, such as example.com or *.example.com");
+  }
+  for (const std::string& one : settings.dns_resolvers) {
+    if (one.empty() || one.starts_with('-') || !model::is_alphanumeric(one, "-.:[]"))
+      return refuse("'" + one + "' isn't a resolver, such as 1.1.1.1 or 192.0.2.1:5353");
+  }
+  SKEP_TRY(model::parse_image_reference(settings.dns_image));
+  return {};
+}
+
+std::vector<DnsStep> dns_steps(const store::View& view, model::WallTime now) {
+  const model::HttpsSettings& settings = view.cluster()->https;
+  std::vector<DnsStep> steps;
+  if (settings.dns_provider.empty()) return steps;  // a change of that setting has erased the jobs
+  std::set<std::string> needed;
+  for (const Route& route : routes(view)) {
+    if (needs_certificate(view, route.host, now)) needed.insert(ordered_name(settings, route.host));
+  }
+  size_t jobs = 0;
+  view.each<model::Certificate>([&](const store::Row<model::Certificate>& one) {
+    jobs += static_cast<bool>(one->next_key);
+    if (!one->next_key && one->dns_job && !needed.contains(one->hosts[0]))
+      steps.push_back({DnsStep::Kind::fail, one->hosts[0]});
+    if (const auto step = one->next_key ? step_of_order(view, *one, now) : std::nullopt)
+      steps.push_back(*step);
+  });
+  for (const std::string& name : due_hosts(view, now)) {
+    if (issuer_for(settings, name) != model::kPrivateIssuer && uses_dns(settings, name) &&
+        jobs++ < kDnsJobsMax)
+      steps.push_back({DnsStep::Kind::begin, name});
+  }
+  return steps;
+}
+
+Status begin_dns_order(store::Draft& draft, const model::HttpsChange& change, model::IdSource& ids,
+                       model::WallTime now) {
+  const store::Row<model::Cluster> cluster = draft.cluster();
+  if (!uses_dns(cluster->https, change.name))
+    return fail(ErrorKind::conflict, "the settings of DNS-01 have changed");
+  SKEP_TRY(begin_order(draft, change.name, ids, now));
+  model::Certificate order = *orders_of(draft, change.name);
+  erase_dns_job(draft, order);
+  model::ServiceSpec spec = job_spec(cluster->https);
+  spec.name = std::string(kProxyService) + "-dns-" + order.id.str().substr(13);
+  const auto store_secret = [&](const std::string& file, const std::string& data) {
+    const model::Secret secret{{ids.next()}, {}, {.name = spec.name + "-" + file, .data = data}};
+    draft.put(secret);
+    return secret.id;
+  };
+  const model::HttpsCredentials& credentials = cluster->https_credentials;
+  SKEP_TRY_ASSIGN(const std::string variables, provider_variables(credentials.dns_keys));
+  const std::pair<std::string, std::string> files[] = {
+      {"variables",
+       variables + "EAB_ID=" + credentials.eab_id + "\nEAB_KEY=" + credentials.eab_key + "\n"},
+      {"account.key", cluster->https_keys.dns_account_key_pem},
+      {"request.pem", change.request_pem},
+      {"roots.pem", cluster->https.directory_ca}};
+  for (const auto& [file, data] : files) {
+    if (!data.empty())
+      spec.task.container.secrets.push_back(
+          {store_secret(file, data).str(), spec.name + "-" + file, file, kJobUser, kJobUser, 0400});
+  }
+  order.next_key = store_secret("key", change.pem);
+  SKEP_TRY_ASSIGN(order.dns_job, requests::create_service(draft, std::move(spec), ids));
+  draft.put(std::move(order));
+  return {};
+}
+
+Status fail_dns_order(store::Draft& draft, const std::string& name, const std::string& problem) {
+  const store::Row<model::Certificate> stored = orders_of(draft, name);
+  if (!stored) return {};
+  model::Certificate order = *stored;
+  order.problem = model::printable(problem);
+  draft.erase(std::exchange(order.next_key, {}));
+  bool has_failed = false;
+  draft.each_task_of_service(order.dns_job, [&](const store::Row<model::Task>& task) {
+    has_failed |= task->status.state == model::TaskState::failed;
+  });
+  if (problem.empty() || !has_failed) erase_dns_job(draft, order);
+  draft.put(std::move(order));
+  return {};
+}
+
+void erase_dns_job(store::Draft& draft, model::Certificate& certificate) {
+  draft.erase(std::exchange(certificate.next_key, {}));
+  const store::Row<model::Service> job = draft.service(std::exchange(certificate.dns_job, {}));
+  if (!job) return;
+  // By their names, since an administrator may have given the job other secrets too.
+  for (const model::FileReference& file : draft.spec_of(*job)->task.container.secrets) {
+    if (file.name.starts_with(job->name))
+      draft.erase(model::SecretId::parse(file.id).value_or(model::SecretId()));
+  }
+  draft.erase(job->id);
+}
+
+}  // namespace skep::https
