@@ -98,7 +98,7 @@ Result<Upload> mark_files(const Tree& staged, const std::string& id, const struc
                           const Pulse& pulse) {
   Upload upload;
   uint64_t sum = 0;
-  SKEP_TRY(walk(staged, pulse, [&](const Entry& entry) -> Status {
+  const auto mark = [&](const Entry& entry) -> Status {
     const Descriptor file = staged.find(entry.name, O_NOFOLLOW);
     if (like.st_uid != 0 && entry.about.st_uid == 0)
       SKEP_TRY(must(fchownat(file.get(), "", like.st_uid, like.st_gid, AT_EMPTY_PATH), entry.name));
@@ -109,7 +109,8 @@ Result<Upload> mark_files(const Tree& staged, const std::string& id, const struc
     sum += hash;
     upload.names.add(entry);
     return set_mark(file, kFileMark, size_part(entry) + std::to_string(hash));
-  }));
+  };
+  SKEP_TRY(walk(staged, pulse, mark));
   upload.mark = std::to_string(sum) + " " + id;
   return upload;
 }
