@@ -60,8 +60,10 @@ def jobs():
 def test_the_guide_is_followed(ca, tmp_path):
     environment = {"PATH": f"{BIN}:{os.environ['PATH']}", "DOCKER_HOST": node3.host, "HOME": tmp_path}
     with pages.Shell(*FROM_OUTSIDE, cwd=tmp_path, env=environment) as shell:
-        shell.follow(pages.read("guides/home-network.md"), {"--agree-tos": f"--agree-tos {ca.flags}", "--dns cloudflare": "--dns rfc2136",
-                                                            "1.1.1.1": OUTSIDE, "CF_DNS_API_TOKEN=your-token": VARIABLES.replace("'", '"')})
+        ours = {"--agree-tos": f"--agree-tos {ca.flags}", "--dns cloudflare": "--dns rfc2136", "1.1.1.1": OUTSIDE,
+                "CF_DNS_API_TOKEN=your-token": VARIABLES.replace("'", '"')}
+        shell.follow(pages.read("guides/home-network.md", "Set it up"), ours)
+        shell.follow(pages.read("guides/home-network.md", "Serve a name"))
     first = served("photos.home.example.com", ca.root)
     create_site(node1, "any", "*.home.example.com")
     assert served("other.home.example.com", ca.root) == first and ca.orders() == 1

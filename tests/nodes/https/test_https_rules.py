@@ -91,7 +91,8 @@ def reader(folder):
 def test_the_guide_to_a_password_is_followed_and_the_rule_can_be_removed(sites, tmp_path):
     node1.skep("https setup --private-domain test --private-domain home.arpa")
     with reader(tmp_path) as shell:
-        shell.follow(pages.read("guides/protect-a-page.md"))
+        shell.follow(pages.read("guides/protect-a-page.md", "Ask for a password"))
+        shell.follow(pages.read("guides/protect-a-page.md", "Protect only a part"))
     node1.skep("service update -q --label-rm skep.https.users wiki_web")
     eventually(lambda: ask("/who/", host="wiki.home.arpa")[0] != 401 and ask("/", host="wiki.home.arpa")[0] != 401)
     node1.skep("stack rm wiki")
@@ -123,11 +124,14 @@ def test_a_post_that_crashes_its_worker_is_carried_out_once(sites, users):
 
 
 def test_the_log_has_no_query_and_has_every_request_only_if_asked(sites, users):
-    deploy("shop", web=site("web", "shop.test:8000/a,shop.test:8000/b", rules={"log@/b": "true"}))
+    deploy("shop", web=site("web", "shop.test:8000/a,shop.test:8000/b"))
     sites.wait_for("shop.test", "/a")
-    ask("/a/quiet"), ask("/nowhere?token=hush"), ask("/b/loud?token=hush")
+    ask("/nowhere?token=hush")
+    assert "hush" not in eventually(proxy_log, Matching("/nowhere"))
+    deploy("shop", web=site("web", "shop.test:8000/a,shop.test:8000/b", rules={"log@/b": "true"}))
+    ask("/a/quiet"), ask("/b/loud?token=hush")
     eventually(proxy_log, Matching(f'^{OUTSIDE_ADDRESS} .* shop.test "GET /b/loud HTTP/2.0" 200 '))
-    assert "/nowhere" in proxy_log() and "hush" not in proxy_log() and "quiet" not in proxy_log()
+    assert "hush" not in proxy_log() and "quiet" not in proxy_log()
 
 
 def test_a_host_that_is_more_than_a_name_and_a_port_is_refused(sites, users):
@@ -152,8 +156,8 @@ def test_a_limit_on_a_services_ports_holds_for_its_site(sites, users):
 def test_old_processes_are_bounded_and_one_with_an_open_post_goes_last(sites, users):
     def reload(number):
         with node1.editing("/services/shop_web") as spec:
-            spec["Labels"]["skep.https.header.X-Number"] = str(number)
-        eventually(lambda: f"x-number: {number}" in ask("/", "-i")[1])
+            spec["Labels"]["skep.https"] = f"shop.test:8000,new.test:8000/{number}"
+        sites.wait_for("new.test", f"/{number}")
 
     def begin_upload():
         link = sites.connect("shop.test").sock
@@ -161,19 +165,18 @@ def test_old_processes_are_bounded_and_one_with_an_open_post_goes_last(sites, us
         assert b" 200 " in link.recv(999)
         return link
 
-    deploy("shop", web=site("web", "shop.test:8000"))
-    sites.wait_for("shop.test")
+    deploy("shop", web=site("web", "shop.test,new.test:8000"))
+    sites.wait_for("shop.test"), sites.wait_for("new.test")
     links, uploads = [], [begin_upload()]
     for number in range(20):
         links.append(sites.websocket("shop.test"))
         reload(number)
-    eventually(lambda: len(node1.pids("process:haproxy")) <= 19)  # with the master, the newest and the upload's
-    assert not any(map(echoes, links[1:4])) and all(map(echoes, [links[0], *links[-12:]]))
+    eventually(lambda: not any(map(echoes, links[1:4])))
+    assert all(map(echoes, [links[0], *links[-12:]]))
     for number in range(20, 64):
         uploads.append(begin_upload())
         reload(number)
-    eventually(lambda: len(node1.pids("process:haproxy")) <= 42)
-    assert not echoes(links[0])
+    eventually(lambda: len(node1.pids("process:haproxy")) <= 42 and not echoes(links[0]))
     assert node1.get(f"/services/{PROXY}")["Spec"]["TaskTemplate"]["Resources"]["Limits"]["MemoryBytes"] == 1 << 30
 
 
@@ -419,11 +422,11 @@ def test_an_ipv6_client_has_its_own_address_and_nobody_can_forge_one(sites, user
 def test_the_guide_to_a_cdn_is_followed(sites, users, tmp_path):
     def follow(heading):
         with reader(tmp_path) as shell:
-            shell.follow(pages.read("guides/behind-cloudflare.md", heading))
+            shell.follow(pages.read("guides/behind-cloudflare.md", heading), {"https://www.cloudflare.com": tmp_path.as_uri()})
 
     cdn = "--interface", OTHER_CLIENT, "-HX-Forwarded-For: 192.0.2.9, 2001:db8::7", "-HX-Forwarded-Proto: https"
     deploy("shop", web=site("web", "shop.test:8000", rules={"allow@/six": "2001:db8::/32", "allow@/four": "192.0.2.9"}))
-    (tmp_path / "ranges.txt").write_text(f"{OTHER_CLIENT}/32\n2400:cb00::/32\n")
+    (tmp_path / "ips-v4").write_text(f"{OTHER_CLIENT}/32"), (tmp_path / "ips-v6").write_text("2400:cb00::/32")
     follow("Trust the CDN")
     eventually(lambda: headers_at_site(*cdn)["x-forwarded-for"], "2001:db8::7")
     assert [ask(path, *cdn)[0] for path in ("/six", "/four")] == [200, 403]

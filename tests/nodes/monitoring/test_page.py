@@ -499,14 +499,15 @@ def test_a_stack_shows_its_groups_and_names_and_is_removed(page):
     node1.skep("https setup --private-domain test")
     node1.skep("stack deploy -d -c - blog", input="""
 services:
-  app: {image: "httpd:2.4.34", volumes: [posts:/a], configs: [c], labels: {skep.https: "blog.test:80,blog.example.com:80/news"}}
+  app: {image: "httpd:2.4.34", volumes: [posts:/a], configs: [c], labels: {skep.https: "blog.test:80,blog.example.com:80/news",
+    skep.https.allow@blog.test/admin: 192.0.2.0/24}}
   cron: {image: "httpd:2.4.34", volumes: [posts:/a]}
 volumes: {posts: }
 configs: {c: {content: x}}""")
     page.emulate(360, 740)
     for view in ("", "services/blog_app", "stacks/blog"):
         page.go(view)
-        for text in ("blog_app, blog_cron", "share the volume blog_posts", "blog.test", "expires in", "pending", "skep https setup"):
+        for text in ("blog_app, blog_cron", "share the volume blog_posts", "blog.test", "/admin 192.0.2.0/24", "expires in", "pending", "skep https setup"):
             page.sees(text, "table")
         assert page.execute_script("return document.documentElement.scrollWidth <= innerWidth"), view
 
