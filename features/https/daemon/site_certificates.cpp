@@ -114,6 +114,8 @@ asio::awaitable<void> SiteCertificates::obtain(Alive alive, AcmeJob job, int tri
   }
   Result<model::HttpsChange> made = pem ? read_site(*pem, issuer) : fail(pem.error());
   if (made) made->hosts.assign(1, job.host);
+  if (!alive.expired() && queue_.store().cluster()->https_keys.thumbprint != job.keys.thumbprint)
+    made = fail(ErrorKind::cancelled, "its key is from before `skep https rotate`");
   for (int tried = 0; made && tried < kStoreTriesMax && !alive.expired(); ++tried) {
     const Result<std::string> stored = co_await leader_.write(request_for(*made));
     base::log_info("https",

@@ -376,6 +376,9 @@ std::string backend_lines(const Site& site, const std::string& name, bool is_str
   if (!rules.stripped.empty()) {
     text +=
         fmt::format("  http-request replace-path '^.{{{}}}/*(.*)' '/\\1'\n", rules.stripped.size());
+    // What is left may have a loose reading of its own, as "/\\host/path" has.
+    if (is_strict)
+      text += "  http-request deny deny_status 400 if !plain_path { lua.loose_site -m len 0 }\n";
     rules.request_headers.emplace("x-forwarded-prefix", rules.stripped);
   }
   if (rules.hsts_s > 0)

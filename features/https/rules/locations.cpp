@@ -11,10 +11,10 @@
 namespace skep::https {
 namespace {
 
-// The most locations that rules' scopes add, and the most bytes of all rules, each counted for every
-// location of its service. They keep the proxy's configuration far below the size of one write.
-constexpr size_t kScopesMax = 500;
-constexpr size_t kAllRulesBytesMax = 512 << 10;
+// What the rules of all sites may add to the proxy's configuration, which must fit into one write. A
+// rule counts for every location of its service. The other two are what a scope and a password add.
+constexpr size_t kAllRulesBytesMax = 448 << 10;
+constexpr size_t kLocationBytes = 1400, kPasswordBytes = 1700;
 
 // Whether the proxy may send requests to `login` for `site`. It must not give a site's author a way
 // to a service that is otherwise out of reach.
@@ -122,10 +122,12 @@ struct Load {
   Status add(const store::View& view, const model::ServiceSpec& spec) {
     const std::vector<Rule> rules = rules_in(spec.labels);
     const std::vector<HttpsRoute> routes = routes_in(spec.labels);
+    bool has_users = false;
     size_t own_scopes = 0, own_bytes = model::label_value(spec.labels, model::kAllowLabel).size();
     for (const Rule& rule : rules) {
       own_scopes += rule.path.empty() ? 0 : rule.host.empty() ? routes.size() : 1;
       own_bytes += rule.label.size() + rule.value.size();
+      has_users |= rule.kind_label() == kUsersLabel;
       SiteRules one;
       if (routes.empty() || rule.kind_label() != kUsersLabel) continue;
       SKEP_TRY(apply_rule(rule, spec, routes.front(), one));
@@ -133,12 +135,11 @@ struct Load {
       SKEP_TRY_ASSIGN(const std::vector<User> users, users_in(view, one.access.users));
       for (const User& user : users) hash_time += user.hash_time;
     }
-    scopes += own_scopes;
-    bytes += own_bytes * (routes.size() + own_scopes);
+    bytes += (own_bytes + (has_users ? kPasswordBytes : 0)) * (routes.size() + own_scopes) +
+             own_scopes * kLocationBytes;
     return {};
   }
 
-  size_t scopes = 0;
   size_t bytes = 0;
   std::set<model::SecretId> files;
   std::chrono::milliseconds hash_time{};
@@ -180,10 +181,10 @@ Status check_rules(const store::View& view, const model::ServiceSpec& spec,
         ErrorKind::too_large,
         "label skep.https.users: all sites together may have 78 users of cost 10, and twice "
         "as many for each step less; use `htpasswd -B -C 5`, or a login service");
-  if (load.scopes > kScopesMax || load.bytes > kAllRulesBytesMax)
+  if (load.bytes > kAllRulesBytesMax)
     return fail(ErrorKind::too_large,
-                "labels skep.https.*: all sites together may have 500 rules for paths, and 512 KiB "
-                "of rules");
+                "labels skep.https.*: the proxy has room for about 250 names with a password, or "
+                "300 rules for paths; use a wildcard name, or fewer rules");
   return {};
 }
 

@@ -148,6 +148,13 @@ std::string location_problem(const store::View& view, const Location& at) {
             : at.rules.scheme == Scheme::http
                 ? "if it speaks TLS or gRPC, set the label skep.https.scheme"
                 : "see whether it speaks what its label skep.https.scheme says");
+  const store::Row<model::Service> proxy =
+      at.rules.is_sticky ? view.service_by_name(kProxyService) : nullptr;
+  if (proxy && model::is_among(service.id.str(),
+                               model::label_value(view.spec_of(*proxy)->labels, kUnlistedSitesKey)))
+    return service.name +
+           " isn't sticky, because the proxy has no room for its tasks; give it fewer names or "
+           "replicas";
   const auto leads_to_site = [&](const model::PortConfig& port) {
     return port.target == at.route.port && port.protocol == model::PortProtocol::tcp &&
            port.address.bits >> 24 != 127;

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "core/allocator/ports.hpp"
+#include "core/base/text.hpp"
 #include "core/model/stack.hpp"
 #include "core/requests/requests.hpp"
 #include "core/rules/constraint.hpp"
@@ -141,10 +142,14 @@ struct TaskLists {
         (!is_updating || std::ranges::none_of(view.specs_of(site.id), differs, port_in)))
       return {};
     sites.insert(site.id);
+    if (unlisted.contains(site.id)) return {};
     std::vector<Server> tasks;
     bool any_differs = false;
     for (std::optional<model::Slot> slot; (slot = view.next_slot(site.id, slot));) {
-      if (--slots_left < 0) return {};
+      if (--slots_left < 0) {
+        unlisted.insert(site.id);
+        return {};
+      }
       for (const store::Row<model::Task>& task : view.tasks_of_slot(site.id, *slot)) {
         const model::NetworkAddress* own = model::address_on(task->addresses, network);
         if (own == nullptr || !takes_requests(task)) continue;
@@ -158,8 +163,9 @@ struct TaskLists {
     return tasks;
   }
 
-  std::set<model::ServiceId> sites;  // those whose tasks were read
-  std::map<store::Row<model::ServiceSpec>, std::vector<HttpsRoute>> parsed;  // each spec's label
+  std::set<model::ServiceId> sites{};     // those whose tasks were read
+  std::set<model::ServiceId> unlisted{};  // those with too many tasks
+  std::map<store::Row<model::ServiceSpec>, std::vector<HttpsRoute>> parsed{};  // each spec's label
   int slots_left =
       2000;  // for all locations; limits the leader's work and the configuration's size
 };
@@ -225,6 +231,34 @@ ProxyInput gather_sites(const store::View& view, model::TaskSpec& proxy, TaskLis
   return input;
 }
 
+// Like gather_sites(), but leaves out the longest lists of tasks until the configuration fits into one
+// write. That write may come with a node's report of its tasks, which must never be refused.
+ProxyInput gather_within_limit(const store::View& view, model::TaskSpec& proxy,
+                               TaskLists& task_lists) {
+  constexpr size_t kListedBytesMax = 600 << 10;
+  constexpr size_t kServerBytes = 700;  // at most, for one task at one location
+  ProxyInput input = gather_sites(view, proxy, task_lists);
+  std::map<model::ServiceId, size_t> listed;
+  for (const Site& site : input.sites) {
+    if (site.servers.size() > 1) listed[site.location.route.service->id] += site.servers.size() - 1;
+  }
+  if (listed.empty()) return input;
+  ProxyInput short_input = input;
+  for (Site& site : short_input.sites)
+    site.servers.resize(std::min<size_t>(site.servers.size(), 1));
+  size_t bytes = haproxy_files(short_input, *view.cluster()).at("haproxy.cfg").size();
+  for (const auto& one : listed) bytes += one.second * kServerBytes;
+  if (bytes <= kListedBytesMax) return input;
+  task_lists = {.unlisted = task_lists.unlisted};
+  while (bytes > kListedBytesMax && !listed.empty()) {
+    const auto longest = listed.extract(
+        std::ranges::max_element(listed, {}, [](const auto& one) { return one.second; }));
+    bytes -= longest.mapped() * kServerBytes;
+    task_lists.unlisted.insert(longest.key());
+  }
+  return gather_sites(view, proxy, task_lists);
+}
+
 class HttpsProxy final : public planner::Module {
  public:
   explicit HttpsProxy(model::IdSource& ids) : ids_(ids) {}
@@ -283,7 +317,7 @@ class HttpsProxy final : public planner::Module {
     task_lists_ = {};
     const store::Row<model::Service> present = draft.service_by_name(kProxyService);
     model::ServiceSpec spec = present ? *draft.spec_of(*present) : model::ServiceSpec();
-    const ProxyInput input = gather_sites(draft, spec.task, task_lists_);
+    const ProxyInput input = gather_within_limit(draft, spec.task, task_lists_);
     has_logins_ = std::ranges::any_of(input.sites, [](const Site& site) {
       return !site.location.rules.access.login.name.empty();
     });
@@ -294,6 +328,9 @@ class HttpsProxy final : public planner::Module {
     }
     describe_proxy(*draft.cluster(), spec);
     label_with_release(draft, spec.task);
+    spec.labels.erase(kUnlistedSitesKey);
+    for (const model::ServiceId id : task_lists_.unlisted)
+      model::append_item(spec.labels[kUnlistedSitesKey], " ", id.str());
     model::Service service =
         present ? *present : model::Service{.id = {ids_.next()}, .name = spec.name};
     auto ports = allocator::allocate_ports(draft, service.id, spec);

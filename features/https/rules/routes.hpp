@@ -17,6 +17,8 @@ namespace skep::https {
 
 // The name of the service that runs the proxy.
 inline constexpr std::string_view kProxyService = "skep-system-https";
+// A label of that service: the ids of the sites that have too many tasks for the proxy to tell them apart.
+inline constexpr const char* kUnlistedSitesKey = "unlisted-sites";
 // The most routes of a cluster. The leader reads all of them whenever one changes.
 inline constexpr size_t kRoutesMax = 500;
 

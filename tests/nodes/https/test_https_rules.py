@@ -165,8 +165,8 @@ def test_old_processes_are_bounded_and_one_with_an_open_post_goes_last(sites, us
         assert b" 200 " in link.recv(999)
         return link
 
-    deploy("shop", web=site("web", "shop.test,new.test:8000"))
-    sites.wait_for("shop.test"), sites.wait_for("new.test")
+    deploy("shop", web=site("web", "shop.test,new.test:8000/first"))
+    sites.wait_for("shop.test"), sites.wait_for("new.test", "/first")
     links, uploads = [], [begin_upload()]
     for number in range(20):
         links.append(sites.websocket("shop.test"))
@@ -233,6 +233,7 @@ def test_headers_redirects_a_prefix_and_a_wildcard(sites, users):
         assert ask(path, "-I", host=host) == (status, Matching(f"^location: {re.escape(to)}$"))
     for path, stripped in ("/api", "/"), ("/api/a?b", "/a?b"), ("/api?b", "/?b"), ("/api//a", "/a"):
         assert sites.get("shop.test", path) == f"api {stripped}"
+    assert [send(sites, path) for path in ("/api/\\host/a", "/api/%2fhost/a", "/api/A%2fb")] == [400, 400, 200]
     assert headers_at_site(path="/api/request")["x-forwarded-prefix"] == "/api"
     assert "strict-transport" in ask("/api", "-i")[1] and "content-security" not in ask("/api", "-i")[1]
 

@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
+#include "features/https/rules/certificates.hpp"
 #include "features/https/rules/names.hpp"
 #include "tests/unit/planner/world.hpp"
 
@@ -165,6 +166,25 @@ TEST_CASE_METHOD(ProxyWorld, "a site can't make the proxy call a service on anot
   CHECK_THAT(https::name_states(store(), now()).at(0).problem,
              Catch::Contains("must share a network"));
   CHECK(proxy_task().addresses.size() == 1);
+}
+
+TEST_CASE_METHOD(ProxyWorld,
+                 "a sticky site with too many tasks is reported, and no other loses its list") {
+  model::ServiceSpec small = site("small", "a", 2), large = site("large", "a", 9);
+  small.labels["skep.https.sticky"] = large.labels["skep.https.sticky"] = "true";
+  for (int name = 0; name < 200; ++name)
+    large.labels["skep.https"] += ",h" + std::to_string(name) + ".test";
+  REQUIRE(ask(https::apply_change, model::HttpsChange{.settings = {.private_domains = {"test"}}},
+              ids(), now()));
+  start(small);
+  start(large);
+  const std::string config =
+      store().by_name<model::Config>("skep-system-https-haproxy.cfg")->spec.data;
+  CHECK(config.size() < size_t{600} << 10);
+  CHECK_THAT(config, Catch::Contains("Set-Cookie"));
+  const auto names = https::name_states(store(), now());
+  CHECK_THAT(names.back().problem, !Catch::Contains("sticky"));
+  CHECK_THAT(names.at(1).problem, Catch::Contains("large isn't sticky"));
 }
 
 TEST_CASE("a file of users has only bcrypt hashes of a bounded cost") {
