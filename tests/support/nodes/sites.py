@@ -9,10 +9,13 @@ import json
 import socket
 import ssl
 import subprocess
+import sys
 
-import images
-from harness import Lost, Repeated, eventually, node1
+from harness import TREE, Lost, Repeated, eventually, node1
 from traffic import OUTSIDE, inside
+
+sys.path.append(str(TREE / "tests/support/apps"))  # only pytest has it already
+import images
 
 PROXY = "skep-system-https"
 
