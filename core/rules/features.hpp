@@ -102,7 +102,7 @@ struct FeatureRules {
 // doesn't define it gets an empty list, from core/no_features.cpp.
 const std::vector<const FeatureRules*>& feature_rules();
 
-// The features' label of this name, or the one of which it is a sublabel; else null.
+// The features' label of this name, or null. For a sublabel such as `skep.a.b`, returns `skep.a`.
 const FeatureLabel* find_feature_label(std::string_view name);
 // The features' labels that are among `service_labels`.
 std::vector<const FeatureLabel*> feature_labels_in(const Labels& service_labels);

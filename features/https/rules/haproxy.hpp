@@ -21,7 +21,7 @@ namespace skep::https {
 // The ports in the proxy's container. They are above 1023, so that it needs no privilege.
 inline constexpr uint16_t kClearPort = 8080;
 inline constexpr uint16_t kTlsPort = 8443;
-// The same for IPv6 clients, whom a node relays (model::PortConfig::relay_for).
+// The ports to which nodes relay IPv6 clients (model::PortConfig::relay_for).
 inline constexpr uint16_t kRelayedClearPort = 8081;
 inline constexpr uint16_t kRelayedTlsPort = 8444;
 

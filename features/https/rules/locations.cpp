@@ -84,7 +84,7 @@ class LocationSearch {
       }
     }
     std::ranges::stable_sort(found, {}, [](const auto& one) { return std::get<0>(one); });
-    // A limit on a service's ports would be in vain if its site were open.
+    // skep.publish.allow limits the site too, or its clients could bypass it through the proxy.
     Access& access = here.rules.access;
     access.ports_allow = model::stored_allowed_clients(view_.spec_of(*here.route.service)->labels);
     store::Row<model::ServiceSpec> login_site;

@@ -1,8 +1,8 @@
 // Keeps a rollback from opening a site.
 //
 // A deploy that adds a password may fail for another reason, and its rollback would then serve the site
-// without one. So the rules about access that hold now stay, and no old exception comes back. Old
-// protection does come back where there is none now. Pure; any thread.
+// without one. So the rules about access that hold now stay, and no old exception comes back. A rule
+// that the newer spec has removed is restored. Pure; any thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
