@@ -15,6 +15,14 @@ namespace {
 
 constexpr size_t kDigestBytes = 32;
 
+// The first 12 digits of a container's id are its host name, and the C library takes a name without a
+// letter for an address. One id in 280 would be like that. Docker avoids them too.
+std::string with_early_letter(std::string id) {
+  constexpr size_t kHostNameDigits = 12;
+  if (id.find_first_of("abcdef") >= kHostNameDigits) id[0] = 'a';
+  return id;
+}
+
 }  // namespace
 
 std::string sha256_hex(std::string_view text) {
@@ -27,7 +35,7 @@ std::string sha256_hex(std::string_view text) {
 }
 
 std::string container_id_of(model::TaskId task) {
-  return sha256_hex(task.str());
+  return with_early_letter(sha256_hex(task.str()));
 }
 
 Result<std::string> random_hex_id() {
@@ -35,7 +43,7 @@ Result<std::string> random_hex_id() {
   if (RAND_bytes(bytes.data(), static_cast<int>(bytes.size())) != 1) {
     return fail(ErrorKind::internal, "the system's random generator gave nothing");
   }
-  return model::to_hex(bytes.data(), bytes.size());
+  return with_early_letter(model::to_hex(bytes.data(), bytes.size()));
 }
 
 Result<std::string> new_exec_id(model::NodeId node) {

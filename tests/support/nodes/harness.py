@@ -258,7 +258,7 @@ def service_spec(name, replicas, image=HTTPD):
 
 
 def container_id(task_id):
-    return hashlib.sha256(task_id.encode()).hexdigest()
+    return re.sub(r"^\d(?=\d{11})", "a", hashlib.sha256(task_id.encode()).hexdigest())
 
 
 # One shell per inspection, because entering the node is slow. Each line has a kind, then the object.

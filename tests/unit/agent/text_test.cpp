@@ -12,6 +12,14 @@
 namespace skep::agent::test {
 namespace {
 
+// Regression: `hostname -i` failed in such a container, and so would Java's getLocalHost().
+TEST_CASE("no container gets a host name of only digits") {
+  for (uint64_t number = 1; number <= 5000; ++number) {
+    REQUIRE(container_id_of(model::TaskId{{1, number}}).find_first_of("abcdef") < 12);
+    REQUIRE(random_hex_id().value().find_first_of("abcdef") < 12);
+  }
+}
+
 TEST_CASE("a container's hosts has the short form of its host name, and IPv6 only if it may") {
   model::ContainerSpec spec;
   CHECK(hosts_text(spec, "db.example", "10.0.1.3", "").ends_with("10.0.1.3\tdb.example db\n"));
