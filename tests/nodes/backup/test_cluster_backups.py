@@ -329,6 +329,7 @@ def test_a_command_waits_for_the_task_that_an_update_starts():
     node1.skep("service create --name slow --stop-grace-period 15s --mount source=dumps,target=/dumps",
                "--label", "skep.backup=exec:echo $AGE >/dumps/file", BUSYBOX, "sleep", "999")
     node1.skep("service update -d slow --env-add AGE=new --stop-signal KILL")
+    eventually(lambda: not node1.running("slow"))  # the old task serves until the new one is prepared
     node1.skep("backup run")
     clear(*KEPT)
     assert saved_file("dumps", "file") == "new"

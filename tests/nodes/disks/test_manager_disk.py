@@ -26,8 +26,9 @@ def fill_nearly():
 
 
 def fill_to_the_last_byte():
-    """dd uses up what fallocate leaves (a large file's block map needs space too)."""
-    node1.shell(f"fallocate -l {free_bytes()} {DATA}/filler.$$; dd if=/dev/zero of={DATA}/filler.rest.$$ bs=4k; sync -f {DATA}")
+    """dd uses up what fallocate leaves (a large file's block map needs space too). A sync may free a last block."""
+    node1.shell(f"""fallocate -l {free_bytes()} {DATA}/filler.$$
+        for size in 4k 1k; do dd if=/dev/zero of={DATA}/filler.$size.$$ bs=$size; sync -f {DATA}; done""")
 
 
 def ballast_bytes():

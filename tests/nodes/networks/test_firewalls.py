@@ -207,7 +207,7 @@ def test_a_stack_is_built_by_dockerd_and_runs_on_another_node(new_cluster):
     deploy("one")
     assert node1.skep("stack logs", cwd=project) == Matching(r"\| text one$")
     assert "Nothing to change" in deploy("one", "--build")
-    assert "exists; --build builds it again" in deploy("two")
+    assert "keep image built-a; --build builds it again" in deploy("two")
     deploy("two", "--build")
     assert node1.skep("stack logs", cwd=project) == Matching(r"\| text two$")
     deploy("three", "--build")
