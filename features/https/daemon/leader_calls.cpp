@@ -112,15 +112,26 @@ asio::awaitable<std::string> ask_proxy(api::Context& context, std::string path) 
 
 asio::awaitable<void> follow_failing_sites(api::Context& context) {
   std::map<std::string, base::MonoTime> reported_at;
+  base::MonoTime answered_at = base::mono_time();
+  bool has_warned = false;
   while (true) {
     co_await async::sleep_for(base::until_next(kCallPeriod));
     const store::View* store = leaders_store(context);
-    if (store == nullptr || !store->service_by_name(kProxyService)) continue;
+    if (store == nullptr || !store->service_by_name(kProxyService)) {
+      answered_at = base::mono_time();
+      continue;
+    }
     const std::string path = failing_path(store->cluster()->https_keys);
     const std::optional<std::string> answer =
         co_await async::within(kCallPeriod, ask_proxy(context, path));
     store = leaders_store(context);
     if (store == nullptr) continue;
+    if (answer.value_or("").starts_with("HTTP/1.1 200 ")) answered_at = base::mono_time();
+    const bool is_silent = base::mono_time() - answered_at > kFailingMemory;
+    if (!std::exchange(has_warned, is_silent) && is_silent)
+      base::log_warning("https",
+                        "no proxy answers on port 80 of this node, so `skep status` can't tell "
+                        "which sites only fail");
     for (const std::string& line : model::split(answer.value_or(""), '\n')) {
       const std::string name =
           line.starts_with(kFailingMark) ? line.substr(kFailingMark.size()) : "";
