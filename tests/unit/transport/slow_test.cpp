@@ -37,6 +37,8 @@ struct SlowServer : World {
       if (thrown) std::rethrow_exception(thrown);
       result = std::move(value);
     });
+    loop.restart();
+    loop.poll();  // making the TLS context can take longer than kSlowAnswer, and mustn't count
     if (reaches([&] { return result.has_value(); }, kSlowAnswer)) return std::move(*result);
     until([&] {
       server_loop.poll();
