@@ -192,7 +192,7 @@ asio::awaitable<Status> live(asio::io_context& loop, base::Config config, Listen
   {
     api::ApiServer server(loop, node.control(), node.resources(), node.driver_set(),
                           api_options(config, node.hostname()));
-    api::MetricsListener metrics(loop, server);
+    api::MetricsListener metrics(loop, node.control(), server);
     api::TlsListener remote(loop, node.control(), server, api_options(config, node.hostname()));
     served = co_await server.start_page(config.ui);
     if (served) served = server.serve(listeners.admin, model::Role::admin);

@@ -537,7 +537,7 @@ def check_proto(path):
 
 # The fields of a service's spec that have no feature level: those of the first release, and those that an older node
 # may drop or that kNewSettings covers. Raise the number only for such a field.
-SPEC_FIELDS_WITHOUT_LEVEL = 161
+SPEC_FIELDS_WITHOUT_LEVEL = 163
 
 
 def check_feature_levels(paths):

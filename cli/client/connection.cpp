@@ -96,9 +96,14 @@ Status Connection::start_tls(const TlsSettings& settings, const std::string& hos
       return fail(ErrorKind::unavailable, "it ended the TLS handshake; is it an unlocked manager?");
     const Status advanced = advance(deadline);
     if (const long result = SSL_get_verify_result(tls); settings.verify && result != X509_V_OK)
-      return fail(ErrorKind::denied, std::string("its certificate isn't trusted (") +
-                                         X509_verify_cert_error_string(result) +
-                                         "); check your CA, and `names` in its skepd.toml");
+      return fail(
+          ErrorKind::denied,
+          std::string("its certificate isn't trusted (") + X509_verify_cert_error_string(result) +
+              (result == X509_V_ERR_HOSTNAME_MISMATCH || result == X509_V_ERR_IP_ADDRESS_MISMATCH
+                   ? "); use the address in your key's file, or add this one to `names` in its "
+                     "skepd.toml"
+                   : "); if your user was removed and added again, import the new key, and "
+                     "otherwise check the address"));
     SKEP_TRY(advanced);
   }
   return {};

@@ -67,8 +67,11 @@ Result<Descriptor> connect_tcp(const SshTarget& machine, seconds timeout) {
     error = errno;
   }
   if (error == EINPROGRESS) return fail(ErrorKind::deadline, "it did not answer in time");
-  return fail(ErrorKind::unavailable,
-              std::strerror(error) + std::string(". Is the daemon running, and listening there?"));
+  return fail(
+      ErrorKind::unavailable,
+      std::strerror(error) +
+          std::string(
+              ". Is the daemon running? A manager listens only while the cluster has users."));
 }
 
 Result<Connection> connect_socket(const DaemonAddress& address, seconds timeout) {

@@ -65,6 +65,8 @@ skep stack ls
 skep stack ps --filter desired-state=running shop
 # Remove a stack, and keep the data in its volumes
 skep stack rm shop
+# Remove a preview with all its data
+skep stack rm --volumes shop-pr-17
 # Return to revision 3 of `skep stack history`
 skep stack rollback --to 3 shop
 # See how many replicas of the stack's services are running
@@ -193,6 +195,12 @@ skep secret rm db-password
 
 # Let Alice deploy services; give her the file alice.dockercontext
 skep user add --role deploy alice
+# Make a key with which a pipeline deploys one stack and its previews
+skep user add ci --role deploy --stack shop --stack 'shop-pr-*' --https '*.example.com'
+# Let those stacks publish a port, and join a network
+skep user grant ci port:8080 network:monitoring
+# Take the port away again
+skep user revoke ci port:8080
 # List the users with their roles
 skep user ls
 # End Alice's access

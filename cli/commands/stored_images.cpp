@@ -122,6 +122,7 @@ Result<int> list_stored_images(const ListingOptions& listing, bool no_trunc, con
     Json& row = rows.emplace_back();
     row["ID"] = name + "@" + digest;
     row["Name"] = image.value("Replaced", false) ? name + " (replaced)" : name;
+    row["Stack"] = text_at(image, "/Stack");
     row["Digest"] = no_trunc ? digest : short_id(digest);
     Strings platforms;
     for (const Json& one : array_at(image, "/Platforms")) platforms.push_back(text_at(one, ""));
@@ -131,9 +132,9 @@ Result<int> list_stored_images(const ListingOptions& listing, bool no_trunc, con
     row["Copies"] =
         fmt::format("{}/{}", integer_at(image, "/Copies"), integer_at(image, "/Managers"));
   }
-  const std::vector<Column> columns = {{"NAME", "Name"},           {"DIGEST", "Digest"},
-                                       {"PLATFORMS", "Platforms"}, {"PUSHED", "Pushed"},
-                                       {"SIZE", "Size"},           {"COPIES", "Copies"}};
+  const std::vector<Column> columns = {
+      {"NAME", "Name"}, {"DIGEST", "Digest"}, {"PLATFORMS", "Platforms"}, {"PUSHED", "Pushed"},
+      {"SIZE", "Size"}, {"COPIES", "Copies"}, {"ONLY FOR STACK", "Stack"}};
   SKEP_TRY(print_listing(columns, rows, listing));
   return 0;
 }

@@ -190,6 +190,8 @@ constexpr OptionRow kClusterOptions[] = {
      "Encrypt all overlays and published ports between nodes (true|false)"},
     {"--hold-feature-level", Takes::flag, "/Orchestration/HoldFeatureLevel",
      "Keep new features off, so that upgraded managers can go back (true|false)"},
+    {"--metrics-port", Takes::number, "/MetricsPort",
+     "TCP port on which every node serves metrics without a login, such as 9323 (0: none)"},
     {"--log-driver", Takes::text, "/TaskDefaults/LogDriver",
      "Logging driver for services that name none", "string", &parse_log_driver},
     {"--log-opt", Takes::pairs, "/TaskDefaults/LogDriver/Options",

@@ -54,15 +54,58 @@ Status write_docker_context(int file, const std::string& name, const Json& issue
                                        name + " and add it again");
 }
 
+// The stacks and grants of `user add`, `grant` and `revoke`.
+struct ScopeOptions {
+  Strings stacks, names, grants;
+
+  void declare(const Command& command) {
+    command.list("--stack", stacks, "list",
+                 "A stack of the user, or a pattern such as 'shop-pr-*'");
+    command.list("--https", names, "list",
+                 "A name that those stacks may serve, such as '*.example.com'");
+  }
+  std::string query() const {
+    std::string text;
+    for (const std::string& stack : stacks) text += "&stack=" + url_escape(stack);
+    for (const std::string& name : names)
+      text += "&grant=https:" + url_escape(model::lower_case(name));
+    for (const std::string& grant : grants) text += "&grant=" + url_escape(grant);
+    return text;
+  }
+};
+
+void add_scope_command(const Command& group, const Daemon& daemon, const char* verb,
+                       const char* about) {
+  const Command command = group.command(verb, about, "NAME [GRANT...]");
+  ScopeOptions& scope = command.own<ScopeOptions>();
+  scope.declare(command);
+  command.run([&daemon, &scope, verb](const Strings& arguments) -> Result<int> {
+    scope.grants.assign(arguments.begin() + 1, arguments.end());
+    if (scope.query().empty())
+      return fail(ErrorKind::invalid, "name a grant such as port:8080, or use --stack or --https");
+    return request_each({arguments[0]}, [&](const std::string& name) {
+      return daemon.post(std::string(kUsersPath) + "/" + url_escape(name) + "/" + verb + "?" +
+                         scope.query());
+    });
+  });
+}
+
 void add_user_add(const Command& group, const Daemon& daemon) {
   struct Options {
     std::optional<std::string> role;
     std::optional<std::string> output;
+    std::optional<std::string> address;
+    ScopeOptions scope;
   };
   const Command command =
       group.command("add", "Add a user, and write a docker context for it", "NAME");
   Options& options = command.own<Options>();
   command.text("--role", options.role, "string", "read, deploy or admin (required)");
+  options.scope.declare(command);
+  command.list("--grant", options.scope.grants, "list",
+               "Something else that those stacks may use, such as port:8080 or network:shared");
+  command.text("--address", options.address, "string",
+               "The host name at which the user reaches a manager (default: this one's address)");
   command.text("-o,--output", options.output, "string",
                "The file to create (default NAME.dockercontext)");
   command.run([&](const Strings& arguments) -> Result<int> {
@@ -76,15 +119,16 @@ void add_user_add(const Command& group, const Daemon& daemon) {
     if (!file)
       return fail(ErrorKind::invalid, "can't create " + path + ": " + std::strerror(errno));
     const Result<Json> issued =
-        daemon.post(std::string(kUsersPath) + "/" + name + "?role=" + *options.role);
+        daemon.post(std::string(kUsersPath) + "/" + name + "?role=" + *options.role +
+                    options.scope.query() + "&address=" + url_escape(options.address.value_or("")));
     const Status written =
         issued ? write_docker_context(file.get(), name, *issued) : Status(fail(issued.error()));
     if (!written) ::unlink(path.c_str());
     SKEP_TRY(written);
     std::printf(
-        "%s holds the key of %s. To use it, run this with skep or docker:\n\n    skep context "
-        "import skep-%s %s\n",
-        path.c_str(), name.c_str(), name.c_str(), path.c_str());
+        "%s holds the key of %s, who must be able to reach %s. To use it, run this with skep or "
+        "docker:\n\n    skep context import skep-%s %s\n",
+        path.c_str(), name.c_str(), text_at(*issued, "/Host").c_str(), name.c_str(), path.c_str());
     return 0;
   });
 }
@@ -101,9 +145,14 @@ void add_user_list(const Command& group, const Daemon& daemon) {
       const auto created = model::parse_time(text_at(row, "/CreatedAt")).value_or(now());
       row["CreatedAt"] = human_duration(now() - created) + " ago";
       row["ID"] = text_at(row, "/Name");
+      for (const char* list : {"Stacks", "Grants"})
+        row[list] = model::join(array_at(row, std::string("/") + list).get<Strings>(), ", ");
     }
-    const std::vector<Column> columns = {
-        {"NAME", "Name"}, {"ROLE", "Role"}, {"CREATED", "CreatedAt"}};
+    const std::vector<Column> columns = {{"NAME", "Name"},
+                                         {"ROLE", "Role"},
+                                         {"STACKS", "Stacks"},
+                                         {"GRANTS", "Grants"},
+                                         {"CREATED", "CreatedAt"}};
     SKEP_TRY(print_listing(columns, rows, options));
     return 0;
   });
@@ -115,6 +164,8 @@ void add_user_commands(Command root, const Daemon& daemon) {
   const Command group = root.group("user", "Manage the users of the API's TCP listener");
   add_user_add(group, daemon);
   add_user_list(group, daemon);
+  add_scope_command(group, daemon, "grant", "Let a user of some stacks use more");
+  add_scope_command(group, daemon, "revoke", "Take a grant or a stack away from a user");
   group.command("rm", "Remove users, and end their connections", "NAME [NAME...]")
       .alias("remove")
       .run([&](const Strings& names) { return remove_each(daemon, kUsersPath, names); });

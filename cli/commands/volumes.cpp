@@ -273,16 +273,19 @@ Result<std::vector<Json>> node_volume_rows(const Daemon& manager, const Json& no
   SKEP_TRY_ASSIGN(std::vector<Json> rows, volume_rows(daemon, filters));
   std::erase_if(rows, &is_cluster_row);
   if (rows.empty()) return rows;
-  SKEP_TRY_ASSIGN(auto users, volume_users(daemon));
+  // A user of some stacks may ask neither for a node's containers nor for its sizes.
+  const auto running = volume_users(daemon);
+  if (!running && running.error().kind != ErrorKind::denied) return fail(running.error());
+  auto users = running.value_or(std::map<std::string, std::set<std::string>>());
   for (const Json& record : volume_nodes) {
     const std::string user = text_at(record, "/User");
     if (user.empty() || text_at(record, "/Node") != text_at(node, "/ID")) continue;
     std::set<std::string>& known = users[text_at(record, "/Volume")];
-    if (!known.contains(user)) known.insert(user + " (not running)");
+    if (!known.contains(user)) known.insert(running ? user + " (not running)" : user);
   }
   const Result<Json> measured = daemon.get("/system/df?type=volume");
   const std::string hostname = text_at(node, "/Description/Hostname");
-  if (!measured) {
+  if (!measured && running) {
     std::fprintf(stderr, "WARNING: no sizes from %s: %s\n", hostname.c_str(),
                  model::printable(measured.error().message).c_str());
   }

@@ -252,7 +252,7 @@ Status build_images(const Daemon& daemon, const BuildRequest& request) {
     }
   }
   for (const auto& [name, platforms] : images) {
-    SKEP_TRY_ASSIGN(const std::string report, files.push(daemon, name, platforms));
+    SKEP_TRY_ASSIGN(const std::string report, files.push(daemon, request.stack, name, platforms));
     say(report);
   }
   return {};

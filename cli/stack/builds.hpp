@@ -17,6 +17,7 @@
 namespace skep::cli {
 
 struct BuildRequest {
+  const std::string& stack;
   const std::vector<compose::Build>& builds;  // all of the project
   const Json& services;                       // the specs of the deploy
   std::optional<std::string> builder;  // docker, podman, buildah, or a Docker daemon's address

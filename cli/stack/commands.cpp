@@ -22,9 +22,11 @@
 #include "compose/export.hpp"
 #include "compose/translate.hpp"
 #include "compose/yaml.hpp"
+#include "core/base/printable.hpp"
 #include "core/base/time_text.hpp"
 #include "core/model/stack.hpp"
 #include "sdk/os/json.hpp"
+#include "sdk/os/process.hpp"
 
 namespace skep::cli {
 namespace {
@@ -53,7 +55,7 @@ struct DeployOptions {
   WaitOptions wait;
   Strings refill;
   bool prune = false, with_login = false, build = false, no_rollback = false;
-  std::optional<std::string> resolve_image, builder;
+  std::optional<std::string> resolve_image, builder, message;
 };
 
 // Prints a changed field's old and new value. For a list, prints only the entries that differ.
@@ -156,8 +158,13 @@ class StackClient {
     rollout.expect_back(services_before_);
     Json last_tasks;
     const auto poll = [&]() -> Result<ProgressStep> {
-      const Result<Json> tasks = folded_tasks({"_up-to-date=true"});
+      Result<Json> tasks = folded_tasks({"_up-to-date=true"});
       const Result<Json> services = tasks ? stack_objects(daemon_, name_, "services") : tasks;
+      // The task that has paused an update says why, but may have failed after the first request.
+      if (services && std::ranges::any_of(*services, [](const Json& service) {
+            return text_at(service, "/UpdateStatus/State").ends_with("paused");
+          }))
+        tasks = folded_tasks({"_up-to-date=true"}).value_or(*tasks);
       if (services) return rollout.step(*services, last_tasks = *tasks, now());
       if (services.error().kind == ErrorKind::denied || now() > deadline)
         return fail(services.error());
@@ -210,7 +217,8 @@ class StackClient {
   }
 
   // Removes the stack's objects, and continues after a failure. Returns the exit code.
-  Result<int> remove() {
+  enum class Volumes : uint8_t { keep, remove };
+  Result<int> remove(Volumes volumes) {
     std::optional<int> code;
     bool has_volumes = false;
     for (const std::string kind : {"service", "secret", "config", "network"}) {
@@ -226,10 +234,18 @@ class StackClient {
       }
     }
     remove_unused_folders(daemon_, name_);
-    if (!code) say("Nothing found in stack: " + name_, stderr);
     if (!options_.detach) SKEP_TRY(wait_until_gone());
-    if (has_volumes)
-      say("The volumes of " + name_ + " stay, with their data; see `skep volume ls --all-nodes`.");
+    if (volumes == Volumes::remove) {
+      SKEP_TRY_ASSIGN(const std::optional<int> own_code, remove_volumes());
+      if (own_code) code = std::max(code.value_or(0), *own_code);
+      if (has_volumes && !own_code)
+        say("The managers know no volume that " + name_ +
+            " owns. External and cluster volumes stay, and those of `docker stack deploy`.");
+    } else if (has_volumes) {
+      say("The volumes of " + name_ + " stay, with their data; `skep stack rm --volumes " + name_ +
+          "` removes them.");
+    }
+    if (!code) say("Nothing found in stack: " + name_, stderr);
     return code.value_or(0);
   }
 
@@ -247,6 +263,26 @@ class StackClient {
   }
 
  private:
+  // Returns the exit code, or nullopt if the stack has no volumes.
+  Result<std::optional<int>> remove_volumes() const {
+    SKEP_TRY_ASSIGN(
+        const Json volumes,
+        daemon_.exchange(Method::del, "/skep/v1/stacks/" + url_escape(name_) + "/volumes", {},
+                         {.timeout = std::chrono::minutes(30)}));
+    std::optional<int> code;
+    for (const Json& one : volumes) {
+      const std::string volume =
+          "volume " + text_at(one, "/Name") + " on " + text_at(one, "/Hostname");
+      const std::string kept = text_at(one, "/Kept");
+      say(kept.empty() ? "remove " + volume : volume + " stays: " + kept,
+          kept.empty() ? stdout : stderr);
+      code = kept.empty() ? code.value_or(0) : 1;
+    }
+    if (code == 1)
+      say("If a node is down or a container still runs, repeat this command later.", stderr);
+    return code;
+  }
+
   // Lists the stack's tasks in a short ("folded") form. If several replicas have tasks that are
   // alike, the daemon lists only one of those replicas, and says how many it stands for
   // (docs/reference/api.md#waiting-for-tasks).
@@ -301,13 +337,16 @@ Result<std::string> login_for(const DeployOptions& options, const std::string& i
 
 // As in Compose, an image is built if it can't be found, or with --build.
 Status build_missing_images(const Daemon& daemon, const DeployOptions& options,
-                            const std::vector<compose::Build>& builds, const Json& services) {
-  BuildRequest request{builds, services, options.builder, options.wait.dry_run};
+                            const std::string& stack, const std::vector<compose::Build>& builds,
+                            const Json& services) {
+  BuildRequest request{stack, builds, services, options.builder, options.wait.dry_run};
   for (const compose::Build& build : builds) {
     SKEP_TRY_ASSIGN(const std::string login, login_for(options, build.image));
     if (!options.build && !build.always &&
-        daemon.exchange(Method::get, "/distribution/" + url_escape(build.image) + "/json", {},
-                        {{{"X-Registry-Auth", login}}})) {
+        daemon.exchange(
+            Method::get,
+            "/distribution/" + url_escape(build.image) + "/json?stack=" + url_escape(stack), {},
+            {{{"X-Registry-Auth", login}}})) {
       if (!options.wait.quiet) say("keep image " + build.image + "; --build builds it again");
     } else {
       request.images.insert(build.image);
@@ -363,6 +402,24 @@ Status find_filled_volumes(const Daemon& daemon, const Json& services, StackClie
   return {};
 }
 
+// The commit that is checked out in `folder`, such as "1a2b3c4 Fix the cart". Empty outside a repository.
+std::string commit_in(const std::string& folder) {
+  constexpr size_t kCharactersMax = 60;  // so it fits a message in any script
+  const auto git = [&](Strings words) {
+    words.insert(words.begin(), {"git", "--no-optional-locks", "-C", folder});
+    const auto ran = os::run({.arguments = words,
+                              .input = os::kNullDevice,
+                              .output = os::kCaptured,
+                              .errors = os::kNullDevice},
+                             {.timeout = std::chrono::seconds(5)});
+    return ran && ran->status == 0 ? ran->output.substr(0, ran->output.find('\n')) : "";
+  };
+  const std::string commit = git({"log", "-1", "--no-show-signature", "--format=%h %s"});
+  if (commit.empty()) return "";
+  const bool is_edited = !git({"status", "--porcelain", "--untracked-files=no", "."}).empty();
+  return ellipsis(model::printable(commit), kCharactersMax) + (is_edited ? " (edited)" : "");
+}
+
 // Builds the images, uploads the folders, and sends the deploy. Returns the specs.
 Result<Json> send_project(const DeployOptions& options, const compose::Project& project,
                           const compose::Translation& translation, const Daemon& daemon,
@@ -374,12 +431,15 @@ Result<Json> send_project(const DeployOptions& options, const compose::Project& 
   }
   body["RegistryAuth"] = logins;
   body["Prune"] = options.prune;
+  body["Message"] = options.message ? options.message->substr(0, options.message->find('\n'))
+                                    : commit_in(project.folder);
   body["ResolveImage"] = "never";
   // A mistake should show before a long build or upload.
   if (!translation.builds.empty() || !translation.uploads.empty())
     SKEP_TRY(
         daemon.post("/skep/v1/stacks/" + url_escape(project.name) + "/deploy?dry-run=1", body));
-  SKEP_TRY(build_missing_images(daemon, options, translation.builds, body["Services"]));
+  SKEP_TRY(
+      build_missing_images(daemon, options, project.name, translation.builds, body["Services"]));
   body["ResolveImage"] = options.resolve_image.value_or("always");
 
   SKEP_TRY(stack.note_running());  // again, because a build may take long
@@ -449,6 +509,8 @@ void add_deploy(const Command& group, const Daemon& daemon) {
                "Send your registry logins to the nodes");
   command.text("--resolve-image", options.resolve_image, "string",
                "When to look tags up: always (default), changed or never");
+  command.text("-m,--message", options.message, "string",
+               "A note for `stack history` (default: git's commit)");
   command.flag("--build", options.build, "Build images even if they exist");
   command.text("--builder", options.builder, "string",
                "docker, podman, buildah, or a Docker daemon's address (default: the first found)");
@@ -487,14 +549,21 @@ void add_stack_changes(const Command& group, const Daemon& daemon) {
     return stack.watch(Rollout::Kind::deploy);
   });
 
-  const Command remove =
-      group.command("rm", "Remove stacks, but not their volumes", "STACK [STACK...]");
+  const Command remove = group.command("rm", "Remove stacks; their volumes stay unless you say so",
+                                       "STACK [STACK...]");
   remove.alias("remove").alias("down");
   options.declare(remove);
+  bool& with_volumes = remove.own<bool>();
+  remove.flag("--volumes", with_volumes,
+              "Also delete the stack's volumes on all nodes, with their data");
   remove.run([&](const Strings& names) -> Result<int> {
+    if (with_volumes && options.detach)
+      return fail(ErrorKind::invalid,
+                  "--volumes must wait for the tasks to stop; leave out --detach");
+    const auto volumes = with_volumes ? StackClient::Volumes::remove : StackClient::Volumes::keep;
     int worst = 0;
     for (const std::string& name : names) {
-      SKEP_TRY_ASSIGN(const int code, StackClient(daemon, name, options).remove());
+      SKEP_TRY_ASSIGN(const int code, StackClient(daemon, name, options).remove(volumes));
       worst = std::max(worst, code);
     }
     return worst;
@@ -586,7 +655,8 @@ Result<int> list_revisions(const ListingOptions& listing, const FoundStack& stac
                           {"CREATED", "Created"},
                           {"USER", "User"},
                           {"REASON", "Reason"},
-                          {"CHANGED", "Changed"}},
+                          {"CHANGED", "Changed"},
+                          {"MESSAGE", "Message"}},
                          rows, listing));
   return 0;
 }

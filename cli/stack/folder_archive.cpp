@@ -80,12 +80,7 @@ class LayerWriter {
   explicit LayerWriter(uint32_t own_uid) : own_uid_(own_uid) {}
 
   Status open(int file) {
-    SKEP_TRY(written(archive_write_add_filter_zstd(zstd_.get())));
-    archive_write_set_format_raw(zstd_.get());
-    archive_write_set_bytes_in_last_block(zstd_.get(), 1);
-    SKEP_TRY(written(archive_write_open_fd(zstd_.get(), file)));
-    archive_entry_set_filetype(header_.get(), AE_IFREG);
-    SKEP_TRY(written(archive_write_header(zstd_.get(), header_.get())));
+    SKEP_TRY(zstd_.open(file));
     archive_write_set_format_gnutar(tar_.get());
     return written(archive_write_open(tar_.get(), this, nullptr, &compress, nullptr));
   }
@@ -106,27 +101,30 @@ class LayerWriter {
   // Returns the digest of the uncompressed tar.
   Result<std::string> finish() {
     SKEP_TRY(written(archive_write_close(tar_.get())));
-    SKEP_TRY(written(archive_write_close(zstd_.get())));
+    SKEP_TRY(zstd_.close());
     return "sha256:" + hash_.finish();
   }
 
  private:
   static la_ssize_t compress(archive*, void* context, const void* bytes, size_t count) {
     LayerWriter& self = *static_cast<LayerWriter*>(context);
-    self.hash_.add({static_cast<const char*>(bytes), count});
-    return archive_write_data(self.zstd_.get(), bytes, count);
+    const std::string_view piece(static_cast<const char*>(bytes), count);
+    self.hash_.add(piece);
+    self.compressed_ = self.zstd_.write(piece);
+    return self.compressed_ ? std::ssize(piece) : -1;
   }
 
   Status written(la_ssize_t result) const {
     if (result >= 0) return {};
-    const int number = archive_errno(zstd_.get());
-    return fail_errno("can't write an archive in TMPDIR or /var/tmp", number > 0 ? number : EINVAL);
+    SKEP_TRY(compressed_);
+    return fail_errno("can't write an archive", EINVAL);
   }
 
   using Archive = std::unique_ptr<archive, decltype(&archive_write_free)>;
   const uint32_t own_uid_;
   Sha256 hash_;
-  Archive zstd_{archive_write_new(), &archive_write_free};
+  ZstdWriter zstd_;
+  Status compressed_;                                      // the outcome of its last write
   Archive tar_{archive_write_new(), &archive_write_free};  // writes to those above when it is freed
   std::unique_ptr<archive_entry, decltype(&archive_entry_free)> header_{archive_entry_new(),
                                                                         &archive_entry_free};

@@ -150,10 +150,7 @@ class ProjectFolder {
       say("upload " + upload_.shown + " as a stored image, which isn't encrypted");
     if (options.dry_run) return files;
     if (const Status pushed = push(); !pushed)
-      return fail(pushed.error().within("can't upload " + upload_.shown +
-                                        (pushed.error().kind == ErrorKind::denied
-                                             ? " (with :ro, a small folder needs no upload)"
-                                             : "")));
+      return fail(pushed.error().within("can't upload " + upload_.shown));
     SKEP_TRY_ASSIGN(files.image, stored_image());
     if (files.image != name_) return files;
     return fail(ErrorKind::not_found, "the upload of " + upload_.shown + " was removed meanwhile");
@@ -179,8 +176,8 @@ class ProjectFolder {
                                    .writes = true};
       SKEP_TRY_ASSIGN(const VolumeLease lease, VolumeLease::take(daemon_, wish));
       SKEP_TRY(lease.wait());
-      SKEP_TRY(site.daemon.upload_file(
-          site.path("restore?users=stop&replace=1&upload=" + url_escape(id)), archive.file.get()));
+      SKEP_TRY(site.daemon.upload_file(site.path("refill?upload=" + url_escape(id)),
+                                       archive.file.get()));
       SKEP_TRY(lease.end());
     }
     return {};
@@ -239,7 +236,8 @@ class ProjectFolder {
 
   // The image's name, followed by its digest if a manager has it.
   Result<std::string> stored_image() const {
-    SKEP_TRY_ASSIGN(const Json images, daemon_.get(kStoredImagesPath));
+    SKEP_TRY_ASSIGN(const Json images,
+                    daemon_.get(kStoredImagesPath + ("?stack=" + url_escape(project_.name))));
     for (const Json& image : images) {
       if (text_at(image, "/Name") == name_ && !flag_at(image, "/Replaced") &&
           integer_at(image, "/Copies") > 0)
@@ -273,7 +271,7 @@ class ProjectFolder {
       SKEP_TRY_ASSIGN(const std::string digest, blobs.add_document(config));
       SKEP_TRY_ASSIGN(platforms.emplace_back(), blobs.add_image(digest, {layer}));
     }
-    SKEP_TRY(blobs.push(daemon_, name_, platforms));
+    SKEP_TRY(blobs.push(daemon_, project_.name, name_, platforms));
     return {};
   }
 
@@ -419,6 +417,7 @@ void remove_unused_folders(const Daemon& daemon, const std::string& stack) {
       const std::string name = text_at(image, "/Name");
       if (!name.starts_with(folder_image_prefix(stack)) || flag_at(image, "/Replaced")) continue;
       // The managers refuse to remove an image that is needed, and take this only from an admin.
+      // They remove the old uploads of other users by themselves.
       const Result<Json> removed = daemon.del(kStoredImagesPath + ("/" + url_escape(name)));
       if (removed || removed.error().kind == ErrorKind::conflict) continue;
       if (removed.error().kind == ErrorKind::not_found) continue;  // another deploy was faster

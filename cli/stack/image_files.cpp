@@ -47,19 +47,71 @@ std::string Sha256::finish() {
   return model::to_hex(sum, sizeof sum);
 }
 
+Status ZstdWriter::open(int file) {
+  archive_.reset(archive_write_new(), &archive_write_free);
+  const std::shared_ptr<archive_entry> header(archive_entry_new(), &archive_entry_free);
+  archive_entry_set_filetype(header.get(), AE_IFREG);
+  SKEP_TRY(check(archive_write_add_filter_zstd(archive_.get())));
+  archive_write_set_format_raw(archive_.get());
+  archive_write_set_bytes_in_last_block(archive_.get(), 1);
+  SKEP_TRY(check(archive_write_open_fd(archive_.get(), file)));
+  return check(archive_write_header(archive_.get(), header.get()));
+}
+
+Status ZstdWriter::write(std::string_view bytes) {
+  return check(archive_write_data(archive_.get(), bytes.data(), bytes.size()));
+}
+
+Status ZstdWriter::close() {
+  return check(archive_write_close(archive_.get()));
+}
+
+Status ZstdWriter::check(long result) const {
+  if (result >= 0) return {};
+  const int number = archive_errno(archive_.get());
+  return fail_errno("can't write an archive in TMPDIR or /var/tmp", number > 0 ? number : EINVAL);
+}
+
 Result<std::string> ImageFiles::add_document(const Json& document) {
   std::string text = compact(document);
   return add_blob([&]() -> Result<std::string> { return std::exchange(text, std::string()); });
 }
 
 Result<std::string> ImageFiles::add_blob(const std::function<Result<std::string>()>& next) {
-  Blob blob;
-  SKEP_TRY_ASSIGN(blob.file, unnamed_file());
-  Sha256 hash;
+  SKEP_TRY_ASSIGN(Descriptor file, unnamed_file());
   for (;;) {
     SKEP_TRY_ASSIGN(const std::string piece, next());
+    if (piece.empty()) return keep(std::move(file));
+    SKEP_TRY(os::write_all(file.get(), piece, "a temporary file in TMPDIR or /var/tmp"));
+  }
+}
+
+Result<std::string> ImageFiles::add_compressed(const std::function<Result<std::string>()>& next) {
+  constexpr size_t kTarMagicAt = 257;
+  SKEP_TRY_ASSIGN(std::string piece, next());
+  if (piece.find("ustar", kTarMagicAt) != kTarMagicAt ||
+      !compression_suffix(piece.substr(0, 4)).empty())
+    return add_blob(
+        [&]() -> Result<std::string> { return piece.empty() ? next() : std::exchange(piece, ""); });
+  SKEP_TRY_ASSIGN(Descriptor file, unnamed_file());
+  ZstdWriter zstd;
+  SKEP_TRY(zstd.open(file.get()));
+  while (!piece.empty()) {
+    SKEP_TRY(zstd.write(piece));
+    SKEP_TRY_ASSIGN(piece, next());
+  }
+  SKEP_TRY(zstd.close());
+  return keep(std::move(file));
+}
+
+Result<std::string> ImageFiles::keep(Descriptor file) {
+  Blob blob{std::move(file)};
+  Sha256 hash;
+  for (;;) {
+    SKEP_TRY_ASSIGN(const std::string piece,
+                    os::read_up_to(blob.file.get(), kBlobPieceBytes, "a temporary file",
+                                   static_cast<off_t>(blob.bytes)));
     if (piece.empty()) break;
-    SKEP_TRY(os::write_all(blob.file.get(), piece, "a temporary file in TMPDIR or /var/tmp"));
     hash.add(piece);
     blob.bytes += piece.size();
   }
@@ -92,7 +144,7 @@ Result<std::map<std::string, std::string>> ImageFiles::add_files(int input) {
     if (const char* const target = archive_entry_symlink(entry)) {
       links[path.string()] = (path.parent_path() / target).lexically_normal().string();
     } else if (archive_entry_filetype(entry) == AE_IFREG) {
-      SKEP_TRY_ASSIGN(digests[path.string()], add_blob(next_piece));
+      SKEP_TRY_ASSIGN(digests[path.string()], add_compressed(next_piece));
     }
   }
   if (status != ARCHIVE_EOF) return truncated();
@@ -145,10 +197,11 @@ Result<PlatformImage> ImageFiles::add_image(const std::string& config,
   return image;
 }
 
-Result<std::string> ImageFiles::push(const Daemon& daemon, const std::string& name,
+Result<std::string> ImageFiles::push(const Daemon& daemon, const std::string& stack,
+                                     const std::string& name,
                                      const std::vector<PlatformImage>& platforms) const {
   std::set<std::string> all;
-  std::string query;
+  std::string query = "stack=" + url_escape(stack);
   for (const PlatformImage& image : platforms) {
     all.insert(image.blobs.begin(), image.blobs.end());
     model::append_item(query, "&",

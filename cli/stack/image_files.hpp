@@ -1,7 +1,7 @@
 // Holds built images in temporary files, and sends the managers the layers that they lack.
 //
 // An image comes as an archive in the format of `docker save`. Only its config and its layers are
-// kept, and the manifest is written here. So the image's digest doesn't depend on what a builder
+// kept. The layers are compressed, and the manifest is written here. So the image's digest doesn't depend on what a builder
 // adds anew in each build, such as an attestation, and an unchanged build restarts no task.
 //
 // The files are in TMPDIR or /var/tmp. They have no names, so a killed program leaves none behind.
@@ -14,6 +14,7 @@
 #include "cli/output/new_file.hpp"
 #include "sdk/os/descriptor.hpp"
 
+struct archive;
 struct evp_md_ctx_st;
 
 namespace skep::cli {
@@ -28,6 +29,20 @@ class Sha256 {
 
  private:
   std::shared_ptr<evp_md_ctx_st> context_;
+};
+
+// Compresses bytes into a file with zstd. The same bytes always give the same file.
+class ZstdWriter {
+ public:
+  // `file` must stay open until close(). Errors of all calls: internal, as when the disk is full.
+  Status open(int file);
+  Status write(std::string_view bytes);
+  Status close();
+
+ private:
+  Status check(long result) const;
+
+  std::shared_ptr<archive> archive_;
 };
 
 // The API's list of the blobs that a manager stores. A blob is a layer, a config or a manifest.
@@ -53,9 +68,9 @@ class ImageFiles {
   Result<PlatformImage> add_image(const std::string& config,
                                   const std::vector<std::string>& layers);
 
-  // Stores `platforms` on the managers as the image `name`, and returns a line that says how many bytes that took.
-  // Errors: those of the daemon.
-  Result<std::string> push(const Daemon& daemon, const std::string& name,
+  // Stores `platforms` on the managers as the image `name` for `stack`, and returns a line that says how
+  // many bytes that took. Errors: those of the daemon.
+  Result<std::string> push(const Daemon& daemon, const std::string& stack, const std::string& name,
                            const std::vector<PlatformImage>& platforms) const;
 
  private:
@@ -64,6 +79,10 @@ class ImageFiles {
     uint64_t bytes = 0;
   };
 
+  // Like add_blob(), but compresses the pieces if they are a plain tar, as a layer of `docker save` is.
+  Result<std::string> add_compressed(const std::function<Result<std::string>()>& next);
+  // Takes `file` as a blob, and returns its digest.
+  Result<std::string> keep(Descriptor file);
   // Stores the archive's files, and returns their digests by path.
   Result<std::map<std::string, std::string>> add_files(int input);
   // The first `bytes` of a blob, or all of it if it is shorter.

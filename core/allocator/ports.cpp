@@ -31,6 +31,8 @@ class PortOwners {
       known_.try_emplace({static_cast<uint16_t>(number), protocol});
     };
     reserve(model::kManagerPortDefault, PortProtocol::tcp);
+    if (const uint64_t metrics = view.cluster()->spec.metrics_port.value_or(0))
+      reserve(static_cast<uint32_t>(metrics), PortProtocol::tcp);
     reserve(model::kEncryptionPort, PortProtocol::udp);
     reserve(view.cluster()->data_path_port, PortProtocol::udp);
     reserve(view.cluster()->data_path_port + 1, PortProtocol::udp);
@@ -98,10 +100,12 @@ tl::unexpected<Error> port_taken(const store::View& view, Port port, PortOwner o
                     port.number, service->name, service->id.str(),
                     of_host ? "a host-published port" : "an ingress port"));
   }
-  return fail(
-      ErrorKind::invalid,
-      "port " + model::port_text(port) + " can't be published: the cluster uses it for its " +
-          (port.protocol == PortProtocol::tcp ? "managers" : "tunnels") + "; publish another port");
+  const char* use = port.protocol != PortProtocol::tcp                 ? "tunnels"
+                    : port.number == view.cluster()->spec.metrics_port ? "metrics"
+                                                                       : "managers";
+  return fail(ErrorKind::invalid, "port " + model::port_text(port) +
+                                      " can't be published: the cluster uses it for its " + use +
+                                      "; publish another port");
 }
 
 // Keeps automatically chosen published ports stable across a service update: each entry of `ports`

@@ -32,6 +32,7 @@
 #include "core/model/label_settings.hpp"
 #include "core/model/mount_spec.hpp"
 #include "core/model/node_description.hpp"
+#include "core/model/notifications.hpp"
 #include "core/model/ports.hpp"
 #include "core/model/principal.hpp"
 #include "core/model/rollout.hpp"
@@ -90,6 +91,8 @@ struct ClusterSpec {
   // skep understands. Upgraded managers can then still be downgraded. If an update omits this
   // field, the stored value is kept.
   std::optional<bool> hold_feature_level{};
+  // The TCP port on which every node serves its metrics; 0: none. Absent in an update: unchanged.
+  std::optional<uint64_t> metrics_port{};
   bool operator==(const ClusterSpec&) const = default;
 };
 
@@ -118,6 +121,8 @@ struct User {
   Role role = Role::read;
   std::string certificate_digest;  // SHA-256 of its one certificate, as raw bytes
   WallTime created_at;
+  UserScope scope{};      // without stacks, the role holds for the whole cluster
+  std::string address{};  // a further host name or IP address at which the user reaches a manager
   bool operator==(const User&) const = default;
 };
 
@@ -155,6 +160,7 @@ struct Cluster {
   std::vector<std::string>
       failing_sites{};  // services whose last requests via the proxy all failed
   Backups backups{};
+  Notifications notifications{};
   bool operator==(const Cluster&) const = default;
 };
 
@@ -379,6 +385,9 @@ struct TaskSpec {
   // All its files are in /run/secrets, and it runs even if it can't join some of its networks. Only
   // skep's own services have this (docs/internals/decisions/0136).
   uint32_t reload_signal = 0;
+  // The volumes that a user with a scope has added. The managers don't know all volumes of all nodes,
+  // so a node refuses to mount one of these if it has it from elsewhere. Set by the API, never shown.
+  std::vector<std::string> guarded_volumes{};
   bool operator==(const TaskSpec&) const = default;
 
   bool reloads() const { return reload_signal != 0; }
@@ -445,6 +454,7 @@ struct ServiceSpec {
   // {"/UpdateConfig/Delay", "0"}. An omitted field has the value "null".
   std::map<std::string, std::string> as_given;
   LabelSettings settings{};  // parsed from `labels`; not yet set in a client's request
+  std::string owner{};       // see "Owners" in stack.hpp
   bool operator==(const ServiceSpec&) const = default;
 };
 
@@ -720,6 +730,7 @@ struct NetworkSpec {
   Labels auxiliary = {};  // addresses in the subnet that are never allocated, by name
   std::vector<Subnet> more_subnets = {};  // each is used when those before it are full
   bool internal = false;                  // the network has no route to the outside
+  std::string owner{};                    // see "Owners" in stack.hpp
   bool operator==(const NetworkSpec&) const = default;
 };
 
@@ -748,6 +759,7 @@ struct FileSpec {
   Labels labels;
   std::string data;        // at least 1 byte; core/rules/files.hpp has the limits
   std::string templating;  // "" or "golang": the driver that expands the data for a task
+  std::string owner{};     // see "Owners" in stack.hpp
   bool operator==(const FileSpec&) const = default;
 };
 

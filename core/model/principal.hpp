@@ -6,13 +6,14 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace skep::model {
 
-// Starts at 1, so that an API route that forgot to set its role (0) isn't mistaken for `read`.
 enum class Role : uint8_t { read = 1, deploy, admin };
 
 constexpr std::string_view role_name(Role role) {
@@ -27,9 +28,17 @@ constexpr std::optional<Role> parse_role(std::string_view name) {
   return std::nullopt;
 }
 
+// Limits a user to some stacks (core/rules/scopes.hpp). In both lists, `*` stands for any text.
+struct UserScope {
+  std::vector<std::string> stacks{};  // "shop", "shop-pr-*"
+  std::vector<std::string> grants{};  // what they may use besides their own objects: "port:8080"
+  bool operator==(const UserScope&) const = default;
+};
+
 struct Principal {
   std::string name;  // for messages and the audit log: "user:alice", "uid:0"
   Role role = Role::read;
+  std::shared_ptr<const UserScope> scope{};  // null: the role holds for the whole cluster
 };
 
 }  // namespace skep::model

@@ -3,6 +3,10 @@
 // The label alone says what belongs to a stack, so Docker's clients and ours see the same stacks.
 // skep adds a history: each *revision* holds the specs of all services at one time.
 //
+// Owners. Anybody who creates an object can write that label, so it gives no rights. For those, an
+// object has an *owner*: the name of the stack whose deploy has made it, or empty. Only the managers
+// set it, and it never changes once it is set.
+//
 // The rules: docs/reference/semantics.md#stacks
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -68,6 +72,7 @@ struct StackRevision {
   std::vector<std::string> changed;   // the services that differ from the revision before
   uint64_t rollback_to = 0;           // the revision that it restored; 0: it is no rollback
   std::vector<std::string> notes{};   // as in the StackChange of the last deploy
+  std::string message{};              // as in the StackChange
   bool operator==(const StackRevision&) const = default;
 };
 
@@ -86,7 +91,8 @@ struct StackChange {
   std::vector<std::string> removed{};   // names of services
   // A short hash of each note that the client has for its user. A later deploy doesn't repeat these.
   std::vector<std::string> notes{};
-  std::string reason{};  // for the history, if it is neither a deploy nor a rollback: "stop"
+  std::string reason{};   // for the history, if it is neither a deploy nor a rollback: "stop"
+  std::string message{};  // for the history: the user's words, or the commit that was deployed
   bool operator==(const StackChange&) const = default;
 };
 

@@ -32,6 +32,9 @@ struct StoredImage {
   WallTime pushed_at{};
   bool replaced = false;  // the name has moved to a newer build
   std::string extends{};  // the digest of the build to which its push added platforms, if any
+  // The stack for which somebody other than an administrator has uploaded it. Its name then means
+  // this image only in that stack.
+  std::string owner{};
   bool operator==(const StoredImage&) const = default;
 };
 

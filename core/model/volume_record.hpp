@@ -54,6 +54,7 @@ struct VolumeRecord {
   std::optional<VolumeDriverConfig> driver{};  // absent: whatever the node has, or else `local`
   Labels labels{};                             // about data, as an administrator has given them
   std::vector<ServiceMount> mounts{};          // one for each service
+  std::string owner{};                         // see "Owners" in stack.hpp
   bool operator==(const VolumeRecord&) const = default;
 };
 

@@ -106,6 +106,7 @@ Status update_file(store::Draft& draft, store::IdOf<File> id, uint64_t version,
   if (!file.meta.has_spec_of(version)) return fail(ErrorKind::conflict, "update out of sequence");
   if (spec.data.empty()) spec.data = file.spec.data;
   file.spec.labels = spec.labels;
+  spec.owner = file.spec.owner;
   if (file.spec != spec)
     return fail(ErrorKind::invalid,
                 "only updates to Labels are allowed; for new data, create one with another name");

@@ -27,6 +27,10 @@ std::vector<std::string> images_of(const model::ServiceSpec& spec) {
 
 namespace {
 
+// How long a stack's upload is kept although no service names it. A pipeline that tags each build with
+// its commit replaces no name, and would fill the list.
+constexpr std::chrono::hours kUploadKept{6};
+
 // The stored images in use. Maps each image reference, as a spec has it, to one service using it.
 std::map<std::string, std::string> used_images(const store::View& view, ImageUse use) {
   std::map<std::string, std::string> used;
@@ -81,14 +85,15 @@ bool has_under_its_name(const std::vector<model::StoredImage>& images,
 }  // namespace
 
 const model::StoredImage* find_stored_image(const std::vector<model::StoredImage>& images,
-                                            const std::string& reference) {
+                                            const std::string& reference, std::string_view stack) {
   const size_t at = reference.find('@');
   const bool by_digest = at != std::string::npos;
   const std::string key = by_digest ? reference.substr(at + 1) : model::full_image_name(reference);
-  const auto found = std::ranges::find_if(images, [&](const model::StoredImage& image) {
-    return by_digest ? image.digest == key : image.name == key && !image.replaced;
+  const auto found = std::find_if(images.rbegin(), images.rend(), [&](const auto& image) {
+    if (by_digest) return image.digest == key;
+    return image.name == key && !image.replaced && (image.owner.empty() || image.owner == stack);
   });
-  return found == images.end() ? nullptr : &*found;
+  return found == images.rend() ? nullptr : &*found;
 }
 
 bool has_task_with_image(const store::View& view, model::NodeId node, const std::string& digest) {
@@ -162,10 +167,24 @@ Status add_stored_image(store::Draft& draft, const model::StoredImage& image) {
             " was changed during this push; repeat the push if it is still the same version");
   }
   const std::set<std::string> needed = used_digests(draft, ImageUse::present_or_rollback);
+  const auto has_same_name = [&](const model::StoredImage& stored) {
+    return stored.name == image.name && stored.owner == image.owner;
+  };
   std::erase_if(cluster.images, [&](const model::StoredImage& stored) {
-    return (stored.replaced && !image.replaced && !needed.contains(stored.digest)) ||
-           (stored.name == image.name && stored.digest == image.digest);
+    const bool is_past = stored.replaced || (!stored.owner.empty() &&
+                                             image.pushed_at - stored.pushed_at > kUploadKept);
+    return (is_past && !image.replaced && !needed.contains(stored.digest)) ||
+           (has_same_name(stored) && stored.digest == image.digest);
   });
+  // Lesser users mustn't use up the list for the administrators.
+  constexpr size_t kOwnedImagesMax = kStoredImagesMax * 3 / 4;
+  if (!image.owner.empty() &&
+      cluster.images.size() - std::ranges::count(cluster.images, "", &model::StoredImage::owner) >=
+          kOwnedImagesMax)
+    return fail(ErrorKind::exhausted,
+                fmt::format("all stacks together can have {} uploaded images; remove a stack, or "
+                            "wait some hours for unused ones to go",
+                            kOwnedImagesMax));
   if (cluster.images.size() >= kStoredImagesMax) {
     return fail(
         ErrorKind::exhausted,
@@ -174,7 +193,7 @@ Status add_stored_image(store::Draft& draft, const model::StoredImage& image) {
             kStoredImagesMax));
   }
   for (model::StoredImage& stored : cluster.images) {
-    if (stored.name == image.name && !image.replaced) stored.replaced = true;
+    if (has_same_name(stored) && !image.replaced) stored.replaced = true;
   }
   cluster.images.push_back(image);
   draft.put(std::move(cluster));
@@ -213,6 +232,23 @@ Status remove_stored_image(store::Draft& draft, const std::string& reference, Im
   }
   draft.put(std::move(cluster));
   return {};
+}
+
+void drop_images_of(store::Draft& draft, const std::string& stack) {
+  const store::Row<model::Cluster> before = draft.cluster();
+  if (stack.empty() || !before ||
+      std::ranges::count(before->images, stack, &model::StoredImage::owner) == 0)
+    return;
+  const std::set<std::string> needed = used_digests(draft, ImageUse::present_or_rollback);
+  model::Cluster cluster = *before;
+  std::erase_if(cluster.images, [&](const model::StoredImage& image) {
+    const auto is_twin = [&](const model::StoredImage& other) {
+      return other.digest == image.digest && other.owner != stack;
+    };
+    return image.owner == stack &&
+           (!needed.contains(image.digest) || std::ranges::any_of(before->images, is_twin));
+  });
+  draft.put(std::move(cluster));
 }
 
 std::set<std::string> lost_images(const store::View& view, const HeldImages& held) {

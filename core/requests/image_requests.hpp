@@ -28,9 +28,11 @@ inline constexpr size_t kImagePlatformsMax = 12;  // of one image; the official 
 // The images that a node needs for the service's tasks: the container's, and those that fill volumes.
 std::vector<std::string> images_of(const model::ServiceSpec& spec);
 
-// The image that `reference` names, or null. If `reference` has a digest, only the digest counts.
+// The image that `reference` names, or null. If `reference` has a digest, only the digest counts. Otherwise
+// it is the newest of that name that has no owner, or that `stack` owns.
 const model::StoredImage* find_stored_image(const std::vector<model::StoredImage>& images,
-                                            const std::string& reference);
+                                            const std::string& reference,
+                                            std::string_view stack = "");
 
 // Whether one of the node's tasks has the stored image with this digest.
 bool has_task_with_image(const store::View& view, model::NodeId node, const std::string& digest);
@@ -61,6 +63,9 @@ enum class ImageUse : uint8_t {
 // Removes all builds of NAME, or only the build NAME@DIGEST. Errors: invalid, not_found, conflict
 // (a service uses the image; the message names it).
 Status remove_stored_image(store::Draft& draft, const std::string& reference, ImageUse spared);
+
+// Removes the images that a stack owns, unless a service needs one.
+void drop_images_of(store::Draft& draft, const std::string& stack);
 
 // The digests of the images that each manager has in full. One that gave no answer is left out.
 using HeldImages = std::map<model::NodeId, std::set<std::string>>;

@@ -20,6 +20,7 @@
 #include "core/requests/network_requests.hpp"
 #include "core/requests/node_claims.hpp"
 #include "core/requests/stack_requests.hpp"
+#include "core/requests/stack_rights.hpp"
 #include "core/rules/allowed_clients.hpp"
 #include "core/rules/features.hpp"
 #include "core/rules/image_reference.hpp"
@@ -28,11 +29,13 @@
 #include "core/rules/mounts.hpp"
 #include "core/rules/networks.hpp"
 #include "core/rules/project_folders.hpp"
+#include "core/rules/roles.hpp"
 #include "core/rules/system_objects.hpp"
 #include "core/rules/validate.hpp"
 #include "core/scheduler/groups.hpp"
 #include "core/store/files.hpp"
 #include "core/store/transaction_codec.hpp"
+#include "core/store/volume_records.hpp"
 #include "core/update/conditions.hpp"
 #include "core/update/match.hpp"
 #include "core/update/rollback.hpp"
@@ -291,6 +294,40 @@ Status refuse_system_objects(const store::View& view, const model::ServiceSpec& 
   return {};
 }
 
+Status check_metrics_port(const store::View& view, uint64_t number) {
+  const model::Port port{static_cast<uint16_t>(number)};
+  const auto services = view.tagged<model::Service>(store::port_tag(port));
+  if (number == 0 || (services.empty() && model::host_access(port, port.number).empty())) return {};
+  return fail(
+      ErrorKind::conflict,
+      "port " + std::to_string(number) + " is " +
+          (services.empty() ? "reserved" : "published by service " + services.front()->name) +
+          "; choose another for the metrics, such as 9323");
+}
+
+// Refuses a new mount of a volume that is declared for one stack, but is another's. `present` may be null.
+Status refuse_squatted_volumes(const store::View& view, const model::ServiceSpec* present,
+                               const model::ServiceSpec& spec) {
+  for (const model::Mount& mount : spec.task.container.mounts) {
+    if (!mount.volume || mount.source.empty() ||
+        (present &&
+         std::ranges::count(present->task.container.mounts, mount.source, &model::Mount::source)))
+      continue;
+    for (const auto& record : store::records_named(view, mount.source))
+      SKEP_TRY(refuse_squatted(view, "volume " + mount.source, record->owner,
+                               model::stack_name(mount.volume->labels)));
+  }
+  if (present) return {};
+  // A new service gets the anonymous volumes that a former one of its name has left.
+  for (const auto& record : view.tagged<model::VolumeRecord>(store::mounted_by_tag(spec.name))) {
+    if (record->name.starts_with(spec.name + ".") &&
+        record->owner != model::stack_name(spec.labels))
+      SKEP_TRY(
+          refuse_squatted(view, "the leftover volume " + record->name, record->owner, spec.name));
+  }
+  return {};
+}
+
 }  // namespace
 
 void bootstrap_cluster(store::Draft& draft, model::Cluster cluster, model::Node first_manager,
@@ -320,6 +357,7 @@ Result<model::ServiceId> create_service(store::Draft& draft, model::ServiceSpec 
   SKEP_TRY(refuse_system_objects(draft, spec));
   SKEP_TRY(allocator::check_fixed_addresses(draft, spec));
   SKEP_TRY(store::files_exist(draft, spec.task.container));
+  SKEP_TRY(refuse_squatted_volumes(draft, nullptr, spec));
   SKEP_TRY(update::check_dependencies(draft, spec));
   SKEP_TRY(allocator::check_stored_bytes(draft, allocator::Storing::more));
   SKEP_TRY(allocator::check_capacity(draft, nullptr, spec));
@@ -370,6 +408,8 @@ Status canary_allows(const store::View& view, const model::Service& service,
 // (decisions/0035).
 void begin_run(model::Service& job, const model::ServiceSpec& before, model::ServiceSpec after) {
   after.as_given = before.as_given;
+  after.owner = before.owner;
+  after.task.guarded_volumes = before.task.guarded_volumes;
   after.task.registry_auth = before.task.registry_auth;
   const bool failed = std::exchange(job.rollout, std::nullopt).has_value();
   if (!failed && after == before) return;
@@ -427,6 +467,8 @@ Status update_service_among(store::Draft& draft, model::ServiceId id, uint64_t v
   SKEP_TRY(refuse_system_objects(draft, spec));
   SKEP_TRY(allocator::check_fixed_addresses(draft, spec));
   SKEP_TRY(store::files_exist(draft, spec.task.container));
+  SKEP_TRY(refuse_squatted_volumes(draft, present.get(), spec));
+  if (!present->owner.empty()) spec.owner = present->owner;
   if (dependency_names(spec) != dependency_names(*present))
     SKEP_TRY(update::check_dependencies(draft, spec));
   SKEP_TRY(allocator::check_stored_bytes(draft, *present, spec));
@@ -523,6 +565,9 @@ Status update_cluster(store::Draft& draft, uint64_t version, model::ClusterSpec 
   if (!cluster->meta.has_spec_of(version)) return out_of_sequence();
   SKEP_TRY(model::validate_cluster_spec(spec));
   SKEP_TRY(settle_encryption(draft, spec));
+  if (!spec.metrics_port) spec.metrics_port = cluster->spec.metrics_port;
+  if (spec.metrics_port != cluster->spec.metrics_port)
+    SKEP_TRY(check_metrics_port(draft, spec.metrics_port.value_or(0)));
   if (!spec.hold_feature_level) spec.hold_feature_level = cluster->spec.hold_feature_level;
   model::Cluster updated = *cluster;
   updated.spec = std::move(spec);

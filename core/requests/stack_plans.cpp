@@ -6,9 +6,11 @@
 #include <cctype>
 #include <set>
 
+#include "core/base/printable.hpp"
 #include "core/base/text.hpp"
 #include "core/model/limits.hpp"
 #include "core/requests/stack_requests.hpp"
+#include "core/requests/stack_rights.hpp"
 #include "core/rules/features.hpp"
 #include "core/rules/files.hpp"
 #include "core/rules/network_attachments.hpp"
@@ -21,7 +23,7 @@ namespace {
 
 constexpr size_t kStackNameLengthMax = 61;  // a service's name, STACK_x, has at most 63
 
-// Adds the stack's label to each spec. Errors: invalid (a missing or duplicate name).
+// Gives each spec the stack's label, and the stack as its owner. Errors: invalid (a missing or duplicate name).
 template <class Spec>
 Status adopt(std::vector<Spec>& specs, const std::string& noun, const std::string& stack) {
   std::set<std::string> names;
@@ -29,7 +31,7 @@ Status adopt(std::vector<Spec>& specs, const std::string& noun, const std::strin
     if (spec.name.empty()) return fail(ErrorKind::invalid, "a stack's " + noun + " needs a name");
     if (!names.insert(model::lower_case(spec.name)).second)
       return fail(ErrorKind::invalid, noun + " " + spec.name + " is given twice");
-    spec.labels[model::kStackLabel] = stack;
+    spec.labels[model::kStackLabel] = spec.owner = stack;
   }
   return {};
 }
@@ -47,6 +49,7 @@ std::string_view unfit_setting(const model::Network& present, const model::Netwo
 bool has_same_settings(const model::NetworkSpec& present, model::NetworkSpec wanted) {
   if (!wanted.subnet) wanted.subnet = present.subnet;
   if (!wanted.gateway) wanted.gateway = present.gateway;
+  wanted.owner = present.owner;
   return present == wanted;
 }
 
@@ -55,6 +58,7 @@ Status drop_existing_networks(const store::View& view, model::StackChange& chang
   for (model::NetworkSpec& wanted : std::exchange(change.networks, {})) {
     const store::Row<model::Network> present = view.network_by_name(wanted.name);
     const std::string network = "network " + wanted.name;
+    if (present) SKEP_TRY(refuse_squatted(view, network, present->spec.owner, change.stack));
     if (!present) {
       change.networks.push_back(std::move(wanted));
     } else if (const std::string_view setting = unfit_setting(*present, wanted); !setting.empty()) {
@@ -206,16 +210,24 @@ Stack read_stack(const store::View& view, const std::string& name) {
   return stack;
 }
 
+Status check_stack_name(const std::string& name) {
+  if (!name.empty() && name.size() <= kStackNameLengthMax && model::is_alphanumeric(name, "-_."))
+    return {};
+  return fail(ErrorKind::invalid, "a stack's name has 1 to 61 letters, digits, '-', '_' or '.'");
+}
+
 Status check_stack_bounds(const model::StackChange& wanted) {
-  if (wanted.stack.empty() || wanted.stack.size() > kStackNameLengthMax ||
-      !model::is_alphanumeric(wanted.stack, "-_."))
-    return fail(ErrorKind::invalid, "a stack's name has 1 to 61 letters, digits, '-', '_' or '.'");
+  SKEP_TRY(check_stack_name(wanted.stack));
   if (wanted.services.size() > model::kStackServicesMax) {
     return fail(ErrorKind::too_large,
                 fmt::format("a stack can have at most {} services; split the stack",
                             model::kStackServicesMax));
   }
   if (wanted.services.empty()) return fail(ErrorKind::invalid, "a stack needs a service");
+  if (wanted.message.size() > kStackMessageBytesMax)
+    return fail(ErrorKind::too_large, "a deploy's message is over 256 bytes; shorten it");
+  if (model::printable(wanted.message) != wanted.message)
+    return fail(ErrorKind::invalid, "a deploy's message must be one line of plain text");
   const auto is_long = [](const std::string& hash) { return hash.size() > 16; };
   if (wanted.notes.size() > kStackObjectsMax || std::ranges::any_of(wanted.notes, is_long))
     return fail(ErrorKind::too_large, "Notes: a deploy takes up to 1024 hashes of 16 characters");
@@ -280,12 +292,14 @@ Result<model::StackChange> plan_rollback(const store::View& view, const std::str
                             .base = stack.fingerprint,
                             .rollback_to = to,
                             .skips_jobs = true,
-                            .services = (*found)->services};
+                            .services = (*found)->services,
+                            .message = (*found)->message};
   std::vector<model::ServiceSpec> replaced;
   for (const auto& entry : stack.services) replaced.push_back(*view.spec_of(*entry.second));
   model::amend_rollback(replaced, change.services);
   for (model::ServiceSpec& spec : change.services) {
     const auto present = stack.services.find(spec.name);
+    if (present != stack.services.end()) spec.owner = view.spec_of(*present->second)->owner;
     if (present == stack.services.end() || !undoes_shared_edit(view, stack, spec)) continue;
     spec.task.force_update =
         std::max(spec.task.force_update, view.spec_of(*present->second)->task.force_update) + 1;

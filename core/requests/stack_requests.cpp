@@ -17,6 +17,7 @@
 #include "core/rules/mounts.hpp"
 #include "core/rules/networks.hpp"
 #include "core/rules/project_folders.hpp"
+#include "core/rules/scopes.hpp"
 #include "core/rules/task_templates.hpp"
 #include "core/scheduler/groups.hpp"
 #include "core/store/transaction_codec.hpp"
@@ -90,12 +91,13 @@ class StackSwitch {
     if (change_.rollback_to == 0) SKEP_TRY(check_uploads());
     for (const model::ServiceSpec& spec : change_.services) make_way_for(spec);
     SKEP_TRY(put_services());
+    for (const model::ServiceSpec& spec : change_.services) adopt_objects_of(spec.name);
     for (const scheduler::PlacementGroup& group : scheduler::groups_in(draft_, change_.stack))
       SKEP_TRY(scheduler::check_group(group));
     const uint64_t restored = change_.rollback_to;
     const std::string reason =
         restored != 0 ? "rollback to " + std::to_string(restored) : change_.reason;
-    SKEP_TRY(record(change_.user, reason.empty() ? "deploy" : reason, restored));
+    SKEP_TRY(record(change_.user, reason.empty() ? "deploy" : reason, restored, change_.message));
     if (const Stack stack = read_stack(draft_, change_.stack);
         reason.empty() && stack.newest() != 0) {
       model::StackRevision newest = *stack.revisions.back();
@@ -115,6 +117,30 @@ class StackSwitch {
   store::Row<model::Service> own(const std::string& name) const {
     const auto found = before_.services.find(name);
     return found == before_.services.end() ? nullptr : draft_.service(found->second->id);
+  }
+
+  // Makes the stack the owner of the service's networks and files that `docker stack deploy` has made
+  // for it. A scoped user's deploy adopts nothing, or a grant would become for good.
+  void adopt_objects_of(const std::string& service) {
+    for (const model::User& user : draft_.cluster()->users) {
+      if (const model::Principal one = model::principal_of(user);
+          one.scope && one.name == change_.user)
+        return;
+    }
+    const store::Row<model::ServiceSpec> spec = draft_.spec_of(*draft_.service_by_name(service));
+    const auto adopt = [&](const auto& row) {
+      if (!row || spec->owner.empty() || !row->spec.owner.empty() ||
+          model::stack_name(row->spec.labels) != spec->owner)
+        return;
+      auto owned = *row;
+      owned.spec.owner = spec->owner;
+      draft_.put(std::move(owned));
+    };
+    for (const model::NetworkId id : model::overlays_of(spec->task)) adopt(draft_.network(id));
+    model::each_file_type([&]<class File>() {
+      for (const auto& reference : spec->task.container.*model::kKindOf<File>.references)
+        adopt(draft_.by_name<File>(reference.name));
+    });
   }
 
   // Until a service names an uploaded folder, another deploy may remove it as unused. The client
@@ -242,14 +268,16 @@ class StackSwitch {
   }
 
   // Records the stack's current specs as a new revision, unless they equal the newest revision's.
-  Status record(std::string user, std::string reason, uint64_t rollback_to = 0) {
+  Status record(std::string user, std::string reason, uint64_t rollback_to = 0,
+                std::string message = "") {
     const Stack stack = read_stack(draft_, change_.stack);
     model::StackRevision next{.id = {ids_.next()},
                               .stack = change_.stack,
                               .number = stack.newest() + 1,
                               .user = std::move(user),
                               .reason = std::move(reason),
-                              .rollback_to = rollback_to};
+                              .rollback_to = rollback_to,
+                              .message = std::move(message)};
     std::map<std::string, const model::ServiceSpec*> last;
     if (!stack.revisions.empty()) {
       next.notes = stack.revisions.back()->notes;
@@ -336,6 +364,7 @@ void forget_empty_stack(store::Draft& draft, const std::string& name) {
   if (!stack.services.empty()) return;
   for (const store::Row<model::StackRevision>& revision : stack.revisions)
     draft.erase(revision->id);
+  drop_images_of(draft, name);
 }
 
 }  // namespace skep::requests

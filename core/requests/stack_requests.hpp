@@ -24,6 +24,7 @@
 namespace skep::requests {
 
 inline constexpr size_t kStackRevisionsMax = 10;
+inline constexpr size_t kStackMessageBytesMax = 256;
 inline constexpr size_t kStackObjectsMax = 1024;  // networks, configs and secrets of one deploy
 // The size limit for all specs of a stack, encoded. Three times this must fit in one raft entry (1
 // MiB): a deploy writes the specs, and up to two stack revisions that each hold a set of specs.
@@ -43,6 +44,8 @@ struct Stack {
 // Returns the stack's services and revisions. Both are empty if there is no such stack.
 Stack read_stack(const store::View& view, const std::string& name);
 
+// Errors: invalid.
+Status check_stack_name(const std::string& name);
 // Checks the name and the numbers of objects, before any work is done. Errors: invalid, too_large.
 Status check_stack_bounds(const model::StackChange& wanted);
 
@@ -72,7 +75,7 @@ model::ServiceSpec as_started(model::ServiceSpec spec);
 // planned), too_large, and those of the individual requests.
 Status change_stack(store::Draft& draft, const model::StackChange& change, model::IdSource& ids);
 
-// Erases the revisions of a stack that has no service left.
+// Erases the revisions of a stack that has no service left, and the stored images that it owns.
 void forget_empty_stack(store::Draft& draft, const std::string& name);
 
 }  // namespace skep::requests

@@ -7,6 +7,7 @@
 #include <algorithm>
 
 #include "core/rules/roles.hpp"
+#include "core/rules/scopes.hpp"
 
 namespace skep::requests {
 
@@ -14,6 +15,7 @@ Status add_user(store::Draft& draft, const NewUser& added) {
   if (!draft.cluster()) return fail(ErrorKind::not_found, "there is no cluster");
   const std::string& name = added.user.name;
   SKEP_TRY(model::validate_user_name(name));
+  SKEP_TRY(model::validate_scope(added.user.scope, added.user.role));
   model::Cluster cluster = *draft.cluster();
   if (std::ranges::count(cluster.users, name, &model::User::name) > 0) {
     return fail(
@@ -33,6 +35,32 @@ Status add_user(store::Draft& draft, const NewUser& added) {
     return fail(ErrorKind::conflict, "another user was added or removed just now; try again");
   }
   cluster.users.push_back(added.user);
+  draft.put(std::move(cluster));
+  return {};
+}
+
+Status change_scope(store::Draft& draft, const ScopeChange& change) {
+  if (!draft.cluster()) return fail(ErrorKind::not_found, "there is no cluster");
+  model::Cluster cluster = *draft.cluster();
+  const auto user = std::ranges::find(cluster.users, change.user, &model::User::name);
+  if (user == cluster.users.end())
+    return fail(ErrorKind::not_found, "user " + change.user + " not found; see `skep user ls`");
+  if (user->scope.stacks.empty())
+    return fail(
+        ErrorKind::invalid,
+        "user " + change.user + " isn't limited to stacks; remove it, and add it with --stack");
+  for (const auto list : {&model::UserScope::stacks, &model::UserScope::grants}) {
+    for (const std::string& entry : change.scope.*list) {
+      const bool had_it = std::erase(user->scope.*list, entry) > 0;
+      if (!change.revokes) (user->scope.*list).push_back(entry);
+      if (change.revokes && !had_it)
+        return fail(ErrorKind::not_found,
+                    "user " + change.user + " doesn't have " + entry + "; see `skep user ls`");
+    }
+  }
+  if (user->scope.stacks.empty())
+    return fail(ErrorKind::invalid, "a user can't lose its last stack; use `skep user rm`");
+  SKEP_TRY(model::validate_scope(user->scope, user->role));
   draft.put(std::move(cluster));
   return {};
 }

@@ -1,4 +1,4 @@
-// Requests that add and remove the users of the API's TLS listener, as changes to a draft.
+// Requests that add, change and remove the users of the API's TLS listener, as changes to a draft.
 //
 // Users' certificates have their own root CA, separate from the nodes' root. It is created with the
 // first user and deleted with the last (docs/internals/decisions/0051-users-have-their-own-root.md). An error
@@ -25,6 +25,16 @@ struct NewUser {
 // Adds a user to the cluster. Errors: invalid (a bad name), conflict (the name is taken, or the
 // users' root CA has changed since the user's certificate was signed), exhausted (too many users).
 Status add_user(store::Draft& draft, const NewUser& added);
+
+// Adds stacks and grants to a user's scope, or takes them away.
+struct ScopeChange {
+  std::string user;
+  model::UserScope scope{};
+  bool revokes = false;
+};
+
+// Errors: not_found (the user, or what is revoked), invalid, too_large.
+Status change_scope(store::Draft& draft, const ScopeChange& change);
 
 // Removes the user `name` from the cluster. Errors: not_found.
 Status remove_user(store::Draft& draft, const std::string& name);

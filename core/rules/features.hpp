@@ -33,6 +33,9 @@ struct Problem;
 
 namespace skep::model {
 
+struct GrantKind;
+struct Need;
+
 // A service label that belongs to a feature. store::label_tag() finds the services that have it. A
 // change of its value replaces no task: the running ones adopt the new spec.
 struct FeatureLabel {
@@ -78,6 +81,12 @@ struct FeatureRules {
   // in `changing` get new specs in the same request, so their present ones don't count.
   Status (*admit_service)(const store::View& view, const ServiceSpec& spec,
                           const std::set<std::string>& changing) = nullptr;
+  // The kind of grant that it adds to those of scopes.hpp.
+  const GrantKind* grant_kind = nullptr;
+  // Appends what the feature's labels in `spec` use outside its stack, which has the services named
+  // `own`. `view` is the whole cluster. The labels may be malformed.
+  void (*add_needs)(const store::View& view, const ServiceSpec& spec,
+                    const std::set<std::string>& own, std::vector<Need>& needs) = nullptr;
   // Called when a rollback is about to replace the specs `present`, of a service or a stack, with
   // `restored`. Copies what a rollback must not take away, such as a site's password.
   void (*amend_rollback)(std::span<const ServiceSpec> present,

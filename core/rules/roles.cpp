@@ -16,6 +16,7 @@
 #include "core/rules/log_drivers.hpp"
 #include "core/rules/network_attachments.hpp"
 #include "core/rules/networks.hpp"
+#include "core/rules/scopes.hpp"
 #include "core/rules/system_objects.hpp"
 #include "core/rules/ties.hpp"
 #include "core/rules/validate.hpp"
@@ -25,7 +26,7 @@ namespace {
 
 constexpr size_t kUserNameMax = 64;  // the limit of a certificate's common name
 // The skep labels that a user with the role `deploy` may set. skep.api is harmless because it only
-// affects bind mounts, which that role can't use anyway.
+// affects bind mounts, which that role can use only for the time zone.
 constexpr std::array kHarmlessLabels = {kProgressDeadlineLabel,
                                         kDrainTimeLabel,
                                         kNodeLossGraceLabel,
@@ -61,6 +62,13 @@ constexpr std::pair<Port, std::string_view> kPortsOfTheNode[] = {
 constexpr std::array kHarmlessSysctlPrefixes = {"net.core.",  "net.ipv4.",  "net.ipv6.",
                                                 "net.unix.",  "fs.mqueue.", "kernel.msg",
                                                 "kernel.sem", "kernel.shm", "kernel.domainname"};
+
+// Whether the mount only lets a container read the node's time zone.
+bool is_time_zone_bind(const Mount& mount) {
+  const BindOptions options = mount.bind.value_or(BindOptions());
+  return mount.read_only && options.propagation.find("shared") == std::string::npos &&
+         is_among(mount.source, "/etc/localtime /etc/timezone /usr/share/zoneinfo");
+}
 
 std::string_view access_of_ports(const std::vector<PortConfig>& ports) {
   for (const PortConfig& port : ports) {
@@ -111,7 +119,8 @@ std::string_view host_access(Port first, uint16_t last) {
 
 std::string_view host_access(const ContainerSpec& container) {
   for (const Mount& mount : container.mounts) {
-    if (!mount.is_volume() && mount.type != MountType::tmpfs) return "a bind";
+    if (!mount.is_volume() && mount.type != MountType::tmpfs && !is_time_zone_bind(mount))
+      return "a bind";
     if (!mount.volume || !mount.volume->driver) continue;
     const std::string_view option = host_access(mount.volume->driver->options);
     if (!option.empty()) return option;
@@ -161,7 +170,13 @@ Status may_change(const Principal& principal, const ServiceSpec& present) {
   SKEP_TRY(may_manage(principal, present.name));
   const std::string_view access = host_access(present);
   if (access.empty()) return {};
-  return admin_only(principal, "changing a service with " + std::string(access));
+  return may_use_host(principal, "changing a service with " + std::string(access));
+}
+
+Status may_use_host(const Principal& principal, std::string_view what) {
+  if (!principal.scope) return admin_only(principal, what);
+  if (what.empty() || is_granted(*principal.scope, kHostGrant)) return {};
+  return lacks_grants(principal, what, {std::string(kHostGrant)});
 }
 
 Status admin_only(const Principal& principal, std::string_view what) {

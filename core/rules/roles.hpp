@@ -42,6 +42,10 @@ std::string_view host_access(Port first, uint16_t last);
 // a system service (system_objects.hpp).
 Status may_change(const Principal& principal, const ServiceSpec& present);
 
+// Checks that the principal may give a service the setting `what`, which host_access() has named: as
+// an administrator, or by a grant. An empty `what` always succeeds. Errors: denied.
+Status may_use_host(const Principal& principal, std::string_view what);
+
 // Restricts a setting or action to administrators: for anyone else, returns the error `denied` with
 // the message "WHAT needs the role admin...". An empty `what` means that nothing is restricted, and
 // always succeeds.

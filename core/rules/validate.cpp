@@ -625,6 +625,7 @@ Status validate_cluster_spec(const ClusterSpec& spec) {
     return refuse("CAConfig.NodeCertExpiry", "must be at least one hour");
   }
   if (spec.snapshot_interval == 0) return refuse("Raft.SnapshotInterval", "must not be 0");
+  if (spec.metrics_port > UINT16_MAX) return refuse("MetricsPort", "must be at most 65535");
   return {};
 }
 

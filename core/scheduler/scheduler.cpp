@@ -162,6 +162,27 @@ store::Row<model::Node> preferred_node(const store::View& view, const Task& task
   return node && takes_tasks(*node) && (!failure || failure->causes.exit_code) ? node : nullptr;
 }
 
+// A slot claims a volume before its node has agreed to mount it. A node trusts the list, so it must not
+// have a guarded volume (TaskSpec::guarded_volumes) that the records don't know as the stack's own.
+void expect_volumes(const store::View& view, Task& task, ExpectedVolumes expected) {
+  const store::Row<model::ServiceSpec> spec = view.spec_of(task);
+  const auto is_own = [&](const store::Row<model::VolumeRecord>& record) {
+    const bool is_there = record->node == task.node || store::is_lost(view, *record);
+    const bool was_restored = record->owner.empty() && record->filled &&
+                              std::ranges::all_of(record->mounts, [&](const auto& one) {
+                                return one.stack == spec->owner;
+                              });
+    return is_there && record->state != model::VolumeRecord::State::expected &&
+           (record->owner == spec->owner || was_restored);
+  };
+  std::erase_if(expected.names, [&](const std::string& name) {
+    return std::ranges::count(spec->task.guarded_volumes, name) > 0 &&
+           std::ranges::none_of(store::records_named(view, name), is_own);
+  });
+  task.expected_volumes = std::move(expected.names);
+  task.awaits_expected_volumes = expected.are_awaited;
+}
+
 // Places the tasks of one service and spec. The references must outlive this object.
 class SpecPass {
  public:
@@ -460,8 +481,7 @@ class SpecPass {
     if (model::volume_policy(*current_) != model::VolumePolicy::move)
       expected.add_awaited_by_others(draft_, task);
     budget_.charge(expected.names.size() / kNamesPerWrite * store::kReadsPerWrite);
-    task.expected_volumes = std::move(expected.names);
-    task.awaits_expected_volumes = expected.are_awaited;
+    expect_volumes(draft_, task, std::move(expected));
     block_for_volumes(draft_, task, now_);
     enroll(draft_, task);
     put(before, std::move(task));
@@ -545,8 +565,7 @@ bool share_place(store::Draft& draft, const Task& old, const Task& next, model::
   ExpectedVolumes expected{old.expected_volumes,
                            old.awaits_expected_volumes && old.status.state < TaskState::starting};
   expected.add_shared(draft, next, site);
-  placed.expected_volumes = std::move(expected.names);
-  placed.awaits_expected_volumes = expected.are_awaited;
+  expect_volumes(draft, placed, std::move(expected));
   enroll(draft, placed);
   draft.put(std::move(placed));
   Task leaving = old;

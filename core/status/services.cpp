@@ -12,6 +12,7 @@
 #include "core/orchestrator/modes.hpp"
 #include "core/orchestrator/restart.hpp"
 #include "core/orchestrator/versions.hpp"
+#include "core/rules/constraint.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/networks.hpp"
@@ -43,6 +44,7 @@ constexpr size_t kSettingBytesMax = 200;
 struct Reason {
   std::string text;
   model::TaskId task{};
+  model::NodeId down_node{};  // see Problem::caused_by
 };
 
 // What a slot's tasks have done lately.
@@ -51,6 +53,7 @@ struct SlotStory {
   const Task* waiting = nullptr;  // a task that is wanted, but isn't known to run
   const Task* failed = nullptr;   // the last task of the present template that ended by itself
   std::optional<Reason> closed;   // why its running task refuses connections
+  model::NodeId lost_node;        // a node that is down or shuts down, and has had one of them
   size_t recent_failures = 0;
   bool has_completed = false;  // its last task ended with 0
 };
@@ -71,6 +74,9 @@ SlotStory story_of(const store::View& view, const model::ServiceSpec& spec,
   const Task* last = nullptr;  // the last task that has ended
   for (const store::Row<Task>& task : slot.tasks) {
     const TaskState state = task->status.state;
+    if (const auto node = view.node(task->node);
+        node && (node->is_down() || node->is_shutting_down()))
+      story.lost_node = node->id;
     if (task->wanted() && state == TaskState::running && !store::is_silent(view, task->node)) {
       story.runs = true;
       for (const ConditionKind kind : {ConditionKind::not_listening, ConditionKind::reload_failed,
@@ -188,12 +194,13 @@ std::optional<Reason> reason_of(const store::View& view, const model::Service& s
   const Task* const task = story.waiting;
   const store::Row<model::Node> node = task ? view.node(task->node) : nullptr;
   if (node && store::is_silent(view, node->id))
-    return Reason{node->description.hostname + " is down"};
+    return Reason{node->description.hostname + " is down", {}, node->id};
   if (task && orchestrator::is_blocked(service, *task) &&
       model::has_addresses_for(*task, view.spec_of(*task)->task) &&
       is_brief_wait(service, task->meta.created_at, now))
     return std::nullopt;
-  if (task && task->status.conditions.worst()) return Reason{explain_error(view, *task)};
+  if (task && task->status.conditions.worst())
+    return Reason{explain_error(view, *task), {}, node ? model::NodeId() : story.lost_node};
   // Report the last failure, unless it happened long before the waiting task was created.
   if (story.failed && (!task || task->meta.created_at - changed_at(*story.failed) < kStepTimeout))
     return failure_of(view, *story.failed);
@@ -261,13 +268,28 @@ SlotReasons slot_reasons(const store::View& view, const model::Service& service,
       continue;
     const SlotStory story = story_of(view, spec, rows, now);
     if (slot.node && store::is_silent(view, slot.node)) continue;  // that is the node's problem
-    if (!missing && !story.runs) missing = reason_of(view, service, story, now);
+    // A reason of the service's own says more than a node that is down.
+    if ((!missing || missing->down_node) && !story.runs) {
+      const std::optional<Reason> reason = reason_of(view, service, story, now);
+      if (!missing || (reason && !reason->down_node)) missing = reason;
+    }
     if (!stuck && story.runs && story.waiting) stuck = reason_of(view, service, story, now);
     if (!closed) closed = story.closed;
     if (story.failed && story.recent_failures >= kFailuresOfALoop)
       failure = failure_of(view, *story.failed);
   }
   return reasons;
+}
+
+// Why a global service has no task at all.
+Reason lack_of_nodes(const store::View& view, const model::ServiceSpec& spec) {
+  const store::Row<model::Node> down = view.first<model::Node>([&](const model::Node& node) {
+    return node.is_down() && model::satisfies_constraints(node, spec.task);
+  });
+  return {with_settings("no node that is up and active meets its constraints",
+                        {.constraints = true}, spec.task),
+          {},
+          down ? down->id : model::NodeId()};
 }
 
 // What is wrong with a scheduled job's runs, and why. `missing` is why one of its slots runs nothing.
@@ -415,7 +437,9 @@ std::vector<Problem> problems_of(const store::View& view, const model::Service& 
   std::vector<Problem> problems;
   const auto add = [&](Level level, Check check, const std::string& what, const Reason& reason) {
     const Subject subject{"service", service.id.str(), service.name};
-    problems.push_back({level, check, subject, what, reason.text, reason.task});
+    const std::string_view topic = check == Check::services ? kTasksTopic : "";
+    problems.push_back(
+        {level, check, subject, what, reason.text, reason.task, topic, reason.down_node});
   };
   for (const auto& [what, reason] : schedule_problems(service, missing))
     add(Level::warning, Check::services, what, reason);
@@ -438,8 +462,7 @@ std::vector<Problem> problems_of(const store::View& view, const model::Service& 
   } else if (model::is_global(spec->mode) && counts == TaskCounts() && !spec->settings.is_stopped &&
              !fits_any_node(view, *spec)) {
     add(Level::critical, Check::services, service.name + " runs nowhere",
-        {with_settings("no node that is up and active meets its constraints", {.constraints = true},
-                       spec->task)});
+        lack_of_nodes(view, *spec));
   }
   if (const store::Row<model::VolumeRecord> folder = abandoned_folder(view, service, *spec)) {
     add(Level::warning, Check::services,
@@ -448,6 +471,7 @@ std::vector<Problem> problems_of(const store::View& view, const model::Service& 
             "fetch them with `skep --node {1} volume backup {0} FILE`, and then run `skep --node "
             "{1} volume rm {0}`",
             folder->name, folder->hostname)});
+    problems.back().topic = "folder";
   }
   if (service.job) return problems;
   const model::Rollout update = service.rollout.value_or(model::Rollout());

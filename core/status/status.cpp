@@ -59,18 +59,11 @@ class Assessment {
   }
 
   Report run() {
-    report_.summaries = {{Check::quorum, quorum()},     {Check::nodes, nodes()},
-                         {Check::services, services()}, {Check::updates, updates()},
-                         {Check::volumes, volumes()},   {Check::certificates, certificates()},
-                         {Check::disks, disks()},       {Check::networks, networks()}};
-    lost_images();
-    features();
-    if (asks_only_managers(view_)) {
-      for (const Check check : {Check::disks, Check::networks})
-        report_.summaries[check] +=
-            fmt::format("; above {} nodes only managers are asked, so see the workers' metrics",
-                        model::kNodesAskedMax);
-    }
+    report_.summaries = {{Check::quorum, quorum()},
+                         {Check::nodes, nodes()},
+                         {Check::services, services()},
+                         {Check::updates, updates()}};
+    if (!facts_.is_for_stacks) check_whole_cluster();
     std::ranges::stable_sort(report_.problems, [](const Problem& a, const Problem& b) {
       return std::tie(b.level, a.check, a.subject.name) <
              std::tie(a.level, b.check, b.subject.name);
@@ -79,11 +72,26 @@ class Assessment {
   }
 
  private:
+  void check_whole_cluster() {
+    report_.summaries.insert({{Check::volumes, volumes()},
+                              {Check::certificates, certificates()},
+                              {Check::disks, disks()},
+                              {Check::networks, networks()}});
+    lost_images();
+    features();
+    if (!asks_only_managers(view_)) return;
+    for (const Check check : {Check::disks, Check::networks})
+      report_.summaries[check] +=
+          fmt::format("; above {} nodes only managers are asked, so see the workers' metrics",
+                      model::kNodesAskedMax);
+  }
+
   // Records a problem of a node. Its message is the node's name followed by `what`.
   void add(Check check, const model::Node& node, const std::string& what, const std::string& why,
            Level level = Level::warning) {
     report_.problems.push_back(
         {level, check, {"node", node.id.str(), name_of(node)}, name_of(node) + " " + what, why});
+    if (check == Check::quorum || node.is_down()) report_.problems.back().topic = kDownTopic;
   }
 
   // Returns the node's health report, or null if the node wasn't asked or gave no answer.
@@ -144,6 +152,8 @@ class Assessment {
       } else if (const NodeHealth* health = node_health_of(*node);
                  health && !health->driver_error.empty()) {
         add(Check::nodes, *node, "has a driver that doesn't work", health->driver_error);
+      } else if (health && !health->port_error.empty()) {
+        add(Check::nodes, *node, "can't open a port of skepd", health->port_error);
       }
     }
     return share(ready_.size(), members_.size(), "ready") +

@@ -52,7 +52,14 @@ struct Problem {
   std::string what;      // "web runs 0 of 3 tasks"
   std::string why{};     // empty: unknown
   model::TaskId task{};  // a task whose logs may tell more
+  // Tells it from the other problems of its subject, whatever their words. Problems of one subject and
+  // topic have one cause. If it is empty, the check's name is the topic.
+  std::string_view topic{};
+  model::NodeId caused_by{};  // a node that is down, if that is why a service lacks tasks
 };
+
+// The topic of a service whose tasks don't run or don't answer, and that of a node that is down.
+inline constexpr std::string_view kTasksTopic = "tasks", kDownTopic = "down";
 
 // What a node says of itself when it is asked. None of it is in the store.
 struct NodeHealth {
@@ -63,6 +70,7 @@ struct NodeHealth {
   std::string network_error{};  // a fault that its probes have found
   std::string driver_error{};   // the error of a driver that the node needs
   std::string bundled{};        // the archive's programs that it uses: "runc 1.1.5, tini 0.19.0"
+  std::string port_error{};     // why it can't listen on the port for users or for metrics
 };
 
 // Whether the cluster has too many nodes to ask them all for their health.
@@ -74,6 +82,7 @@ struct Facts {
   model::NodeId leader;                               // none: this manager knows no leader
   std::map<model::NodeId, NodeHealth> node_health{};  // without the nodes that weren't asked
   std::set<std::string> lost_images{};                // stored images that no manager has, by name
+  bool is_for_stacks = false;  // the view is a scoped one, on which only some checks make sense
 };
 
 using model::TaskCounts;

@@ -51,6 +51,8 @@ std::vector<VolumeRecord> volumes_of(const View& view, const model::Task& task,
     VolumeRecord record{.name = name, .node = task.node};
     if (node) record.hostname = node->description.hostname;
     const model::VolumeOptions options = mount.volume.value_or(model::VolumeOptions());
+    if (mount.source.empty() || model::stack_name(options.labels) == spec.owner)
+      record.owner = spec.owner;  // neither a bind nor an external volume
     record.driver = options.driver;
     if (record.driver) {
       for (auto& option : record.driver->options) option.second = expand(option.second);

@@ -27,6 +27,7 @@ TaskSpec without_reloaded_parts(TaskSpec task) {
 
 TaskSpec without_constraints_and_credentials(TaskSpec task) {
   task.registry_auth.clear();
+  task.guarded_volumes.clear();
   if (task.placement) task.placement->constraints.clear();
   // If the placement is empty now that its constraints are removed, reset it, so that the spec
   // compares equal to one without a placement.

@@ -30,6 +30,7 @@ Result<store::Row<model::ServiceSpec>> amended(const store::View& view,
   }
   std::vector<model::ServiceSpec> restored = present;
   restored[0] = previous;
+  restored[0].owner = present[0].owner;
   model::amend_rollback(present, restored);
   for (size_t i = 1; i < present.size(); ++i) {
     if (restored[i].labels != present[i].labels)

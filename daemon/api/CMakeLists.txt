@@ -10,19 +10,20 @@ skep_library(skep_api
     engine/nodes.cpp engine/standalone_containers.cpp engine/plugins.cpp engine/services.cpp engine/stats.cpp
     engine/swarm.cpp engine/system.cpp engine/tasks.cpp engine/volumes.cpp handler/event_log.cpp handler/filters.cpp
     handler/host_facts.cpp handler/image_lookups.cpp handler/large_read.cpp handler/lookup.cpp
-    handler/process_streams.cpp handler/progress_lines.cpp handler/service_specs.cpp handler/subnet_rights.cpp
+    handler/process_streams.cpp handler/progress_lines.cpp handler/scopes.cpp
+    handler/service_specs.cpp handler/subnet_rights.cpp
     http/http.cpp http/stream.cpp http/stream_exchange.cpp http/websocket.cpp logs/log_format.cpp
     logs/log_merge.cpp logs/node_logs.cpp logs/service_logs.cpp logs/task_line.cpp metrics/exposition.cpp
     metrics/families.cpp metrics/metrics_listener.cpp metrics/records.cpp metrics/scrape.cpp page/logins.cpp
     page/page.cpp page/routes.cpp remote/forwarding.cpp remote/node_client.cpp server/connection.cpp server/routing.cpp
     server/server.cpp server/tcp_listener.cpp server/tls_listener.cpp skep/compose.cpp skep/stored_images.cpp skep/net.cpp
     skep/net_trace.cpp skep/plugins.cpp skep/rollouts.cpp skep/service_stats.cpp skep/snapshots.cpp skep/stacks.cpp
-    skep/volume_records.cpp skep/placement_groups.cpp
+    skep/stack_volumes.cpp skep/volume_records.cpp skep/placement_groups.cpp
     skep/users.cpp skep/volume_copies.cpp skep/volume_leases.cpp socket/api_socket.cpp status/cluster_snapshot.cpp
     status/watch.cpp usage/container_usage.cpp usage/process_table.cpp usage/usage_history.cpp
     views/container_view.cpp views/image_view.cpp views/task_views.cpp
   LINK skep_transport skep_netcheck skep_drivers skep_rpc skep_store skep_model Threads::Threads
-  PRIVATE_LINK skep_agent skep_compose skep_planner skep_status skep_update skep_dns_names skep_storage skep_docker_json nlohmann_json::nlohmann_json
+  PRIVATE_LINK skep_agent skep_image_store skep_manager skep_compose skep_planner skep_status skep_update skep_dns_names skep_storage skep_docker_json nlohmann_json::nlohmann_json
     ${SKEP_RE2} skep_page_files skep_async skep_base skep_no_daemon_features)
 
 add_executable(skep-socket socket/keeper.cpp)

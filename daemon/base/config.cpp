@@ -535,8 +535,8 @@ socket = ""
 group = "skep"
 
 # The address at which a manager serves the users of `skep user add`, with TLS. If it is empty, the
-# API has no TCP port.
-# Example: listen = "0.0.0.0:2376"
+# manager listens on port 2376 for as long as the cluster has users. With "off", it never listens.
+# Example: listen = "10.0.0.5:2376"
 listen = ""
 
 # Host names or addresses under which users reach this manager, besides its advertised address. The
@@ -548,8 +548,9 @@ names = []
 # The metrics for Prometheus.
 
 # The address at which this node serves `/metrics` and `/metrics/cadvisor`, without a login and
-# without TLS. If it is empty, only the API serves them.
-# Example: listen = "0.0.0.0:9323"
+# without TLS. If it is empty, the node uses the port of `skep swarm update --metrics-port`, if there
+# is one. With "off", only the API serves them.
+# Example: listen = "10.0.0.5:9323"
 listen = ""
 
 [log]

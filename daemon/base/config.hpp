@@ -48,9 +48,9 @@ struct Config {
   std::string hostname;    // empty: the machine's
   std::string api_socket;  // empty: RUN_DIR/skep.sock
   std::string api_group = "skep";
-  std::string api_listen;              // "0.0.0.0:2376"; empty: no TCP listener
+  std::string api_listen;              // "0.0.0.0:2376"; empty: as the cluster wants; or "off"
   std::vector<std::string> api_names;  // the host names under which users reach the API
-  std::string metrics_listen;          // "0.0.0.0:9323"; empty: no port for metrics
+  std::string metrics_listen;          // "0.0.0.0:9323"; empty: as the cluster wants; or "off"
   std::string log_level = "info";      // debug, info, warning, error
   std::map<std::string, std::string> engine_labels;
   std::vector<std::string> generic_resources;  // valid for model::parse_node_resources()

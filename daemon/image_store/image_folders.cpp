@@ -105,13 +105,12 @@ ImageFolders::Reply<std::vector<std::string>> ImageFolders::list() {
   co_return images;
 }
 
-ImageFolders::Reply<std::vector<std::string>> ImageFolders::list_blobs() {
-  SKEP_CO_TRY_ASSIGN(const std::vector<std::string> images, co_await list());
+ImageFolders::Reply<std::set<std::string>> ImageFolders::list_blobs(std::set<std::string> images) {
   std::set<std::string> blobs;
   const std::function<Status()> job = [&]() -> Status {
     for (const std::string& image : images) {
       SKEP_TRY_ASSIGN(const std::string path, image_path(image));
-      if (access(path.c_str(), F_OK) != 0) continue;  // it was removed meanwhile
+      if (access(path.c_str(), F_OK) != 0) continue;  // this manager lacks it
       SKEP_TRY_ASSIGN(const std::vector<std::string> names, files_->list(path));
       for (const std::string& name : names) blobs.insert(std::string(kDigestPrefix) + name);
     }
@@ -119,7 +118,7 @@ ImageFolders::Reply<std::vector<std::string>> ImageFolders::list_blobs() {
     return {};
   };
   SKEP_CO_TRY(co_await disk_.run(job));
-  co_return std::vector<std::string>(blobs.begin(), blobs.end());
+  co_return blobs;
 }
 
 ImageFolders::Reply<std::string> ImageFolders::read(std::string image, std::string blob,

@@ -11,6 +11,7 @@
 
 #include <functional>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -48,8 +49,8 @@ class ImageFolders {
 
   // The digests of the images, complete or not.
   Reply<std::vector<std::string>> list();
-  // The digests of the blobs of all images, each once. Their content isn't checked.
-  Reply<std::vector<std::string>> list_blobs();
+  // The digests of the blobs of these images. Their content isn't checked.
+  Reply<std::set<std::string>> list_blobs(std::set<std::string> images);
   // Reads kPieceBytes from `offset` on, or fewer at the end of the blob.
   Reply<std::string> read(std::string image, std::string blob, uint64_t offset);
   // Returns whether the folder of `image` has the blob. If the blob is missing there but another

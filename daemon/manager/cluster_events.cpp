@@ -27,6 +27,7 @@ ClusterEvent bare_event(const store::Replaced<Row>& change, std::string_view typ
   ClusterEvent event{type, ClusterEvent::Action::update, std::move(id), std::move(name), {}, {}};
   if (!change.after) event.action = ClusterEvent::Action::remove;
   if (!change.before) event.action = ClusterEvent::Action::create;
+  if constexpr (requires { change.row().spec.owner; }) event.owner = change.row().spec.owner;
   return event;
 }
 
@@ -60,6 +61,7 @@ std::optional<ClusterEvent> row_event(const store::Replaced<model::Service>& cha
                                       const store::View& view) {
   const auto& [before, after] = change;
   ClusterEvent event = bare_event(change, "service", change.row().id.str(), change.row().name);
+  if (const auto spec = view.spec_of(change.row())) event.owner = spec->owner;
   if (!before || !after) return event;
   if (before->log_nodes != after->log_nodes) {
     model::Service rest = *after;

@@ -99,6 +99,7 @@ struct Membership {
   };
   std::vector<Manager> managers;  // known managers
   std::string network_error{};    // errors from probes or the session; empty: none
+  uint16_t metrics_port = 0;      // the cluster's setting; 0: none, or not known yet
 };
 
 struct InitRequest {
@@ -158,6 +159,8 @@ struct ImageCopies {
   std::map<std::string, size_t> by_digest;
 };
 
+using Digests = std::set<std::string>;  // each "sha256:HEX"
+
 class Control {
  public:
   virtual ~Control() = default;
@@ -172,7 +175,7 @@ class Control {
   // The leader's node id, or none. Managers only.
   virtual model::NodeId leader() const = 0;
   // Is notified when the cluster's row or a manager's row may have changed, when this node begins
-  // to lead, and when its store is opened or closed. Waiters must tolerate other notifications.
+  // to lead, when its store is opened or closed, and when a worker learns a new port for metrics. Waiters must tolerate other notifications.
   virtual async::Signal& cluster_changes() = 0;
   virtual TrustInfo trust() const = 0;
   // Returns this node's metrics. This is cheap, because it only copies counters.
@@ -211,14 +214,16 @@ class Control {
   // platform that the push adds. Returns the completed record once a majority of managers has the
   // image and the cluster's state lists it. Cancel the coroutine to give up. Errors: the runtime
   // driver's; those of add_stored_image(); exhausted if a disk is full; unavailable, with each
-  // manager's reason.
-  virtual asio::awaitable<Result<model::StoredImage>> push_image(model::StoredImage image) = 0;
+  // manager's reason. With `usable`, any blob that isn't among these digests counts as missing.
+  virtual asio::awaitable<Result<model::StoredImage>> push_image(model::StoredImage image,
+                                                                 std::optional<Digests> usable) = 0;
   // Counts the managers that have each stored image. Waits a few seconds at most for their answers.
   virtual asio::awaitable<ImageCopies> image_copies() = 0;
   // The names of the stored images that no manager has. May wait as long as image_copies().
   virtual asio::awaitable<std::set<std::string>> lost_images() = 0;
-  // The digests of the blobs that this manager stores. push_image() doesn't need them in the runtime.
-  virtual asio::awaitable<Result<std::vector<std::string>>> stored_blobs() = 0;
+  // The digests of the blobs that this manager stores for the images with these digests. push_image()
+  // doesn't need them in the runtime.
+  virtual asio::awaitable<Result<Digests>> stored_blobs(Digests images) = 0;
 
   // Opens an API tunnel: a connection on which `node` serves its Engine API to the user
   // `principal`. Any node can open a tunnel to itself. Fails with not_found for an unknown node.
@@ -249,6 +254,7 @@ class Control {
     std::string name;
     model::Labels attributes;  // e.g. "replicas.new", "state.new", "availability.new"
     model::WallTime time;
+    std::string owner{};  // the stack that owns the object; empty: none
   };
   virtual uint64_t subscribe(std::function<void(const ClusterEvent&)> sink) = 0;
   virtual void unsubscribe(uint64_t subscription) = 0;

@@ -42,6 +42,10 @@ manager::Membership NodeControl::membership() const {
   }
   // A manager that is still joining has no state to show.
   out.is_manager = store() != nullptr;
+  // A manager's own metrics matter most when there is no leader to tell it the port.
+  out.metrics_port = store() && store()->cluster()
+                         ? static_cast<uint16_t>(store()->cluster()->spec.metrics_port.value_or(0))
+                         : session_.metrics_port();
   out.network_error = host_.agent().tunnel_error();
   out.state = LocalState::active;
   if (!state_.error().empty()) {

@@ -45,13 +45,14 @@ class NodeControl final : public manager::Control {
   asio::awaitable<Result<std::string>> write(manager::Write write) override;
   asio::awaitable<Result<transport::OwnedTunnel>> open_tunnel(model::NodeId node,
                                                               model::Principal principal) override;
-  asio::awaitable<Result<model::StoredImage>> push_image(model::StoredImage image) override {
-    return images_.push(std::move(image));
+  asio::awaitable<Result<model::StoredImage>> push_image(
+      model::StoredImage image, std::optional<manager::Digests> usable) override {
+    return images_.push(std::move(image), std::move(usable));
   }
   asio::awaitable<manager::ImageCopies> image_copies() override { return images_.copies(); }
   asio::awaitable<std::set<std::string>> lost_images() override { return images_.lost(); }
-  asio::awaitable<Result<std::vector<std::string>>> stored_blobs() override {
-    return images_.blobs();
+  asio::awaitable<Result<manager::Digests>> stored_blobs(manager::Digests images) override {
+    return images_.blobs(std::move(images));
   }
   void serve_tunnels(transport::TunnelHandler handler) override;
   asio::awaitable<netcheck::NodeReport> audit_networks(netcheck::NodeChoice peers) override;

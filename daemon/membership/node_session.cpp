@@ -284,6 +284,9 @@ agent::SessionEvents NodeSession::session_events() {
     host_.agent().take_row(row);
     loops_.role.wake();
   };
+  events.on_metrics_port = [this](uint16_t port) {
+    if (std::exchange(metrics_port_, port) != port) manager_.cluster_changes().notify();
+  };
   events.on_managers = std::bind_front(&NodeSession::managers_changed, this);
   events.on_generation = std::bind_front(&NodeSession::generation_changed, this);
   events.on_spread = std::bind_front(&NodeSession::spread_changed, this);

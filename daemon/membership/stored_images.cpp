@@ -241,7 +241,8 @@ void StoredImages::reserve(const model::StoredImage& image) {
 }
 
 asio::awaitable<Result<int64_t>> StoredImages::fill_folder(model::StoredImage image,
-                                                           BlobCheck check, CopyBlob copy) {
+                                                           BlobCheck check, CopyBlob copy,
+                                                           const manager::Digests* usable) {
   std::vector<drivers::Blob> blobs;  // the manifests; each adds its blobs once it is here
   for (const model::PlatformManifest& one : image.platforms)
     blobs.push_back({one.digest, one.size});
@@ -250,6 +251,8 @@ asio::awaitable<Result<int64_t>> StoredImages::fill_folder(model::StoredImage im
   for (size_t at = 0; at < blobs.size(); ++at) {
     const drivers::Blob blob = blobs[at];
     if (!seen.insert(blob.digest).second) continue;
+    if (usable && !usable->contains(blob.digest))
+      co_return fail(ErrorKind::not_found, "blob " + blob.digest + " wasn't uploaded");
     const bool is_manifest = at < image.platforms.size();
     const BlobCheck how = is_manifest ? BlobCheck::content : check;
     SKEP_CO_TRY_ASSIGN(const bool here, co_await folders_.find(image.digest, blob.digest, how));
@@ -269,7 +272,8 @@ asio::awaitable<Result<int64_t>> StoredImages::fill_folder(model::StoredImage im
   co_return bytes;
 }
 
-asio::awaitable<Result<int64_t>> StoredImages::copy_from_runtime(model::StoredImage image) {
+asio::awaitable<Result<int64_t>> StoredImages::copy_from_runtime(model::StoredImage image,
+                                                                 const manager::Digests* usable) {
   const async::NameLocks::Guard lock = co_await locks_.hold(image.digest);
   drivers::ContentDriver& content = host_.agent().resources().images.content();
   const CopyBlob copy = [&](const drivers::Blob& blob) {
@@ -277,7 +281,7 @@ asio::awaitable<Result<int64_t>> StoredImages::copy_from_runtime(model::StoredIm
       return content.read(blob.digest, 0, std::move(sink));
     });
   };
-  co_return co_await fill_folder(image, BlobCheck::content, copy);
+  co_return co_await fill_folder(image, BlobCheck::content, copy, usable);
 }
 
 // Asks the other managers to fetch and store the image, and waits until a majority, counting this
@@ -298,7 +302,8 @@ asio::awaitable<Status> StoredImages::wait_for_majority(model::StoredImage image
   co_return Status();
 }
 
-asio::awaitable<Result<model::StoredImage>> StoredImages::push(model::StoredImage image) {
+asio::awaitable<Result<model::StoredImage>> StoredImages::push(
+    model::StoredImage image, std::optional<manager::Digests> usable) {
   SKEP_CO_TRY(image_store::set_digest(image));
   image.pushed_at = base::wall_now();
   if (!manager_.store()) co_return manager::manager_stopping();
@@ -310,7 +315,7 @@ asio::awaitable<Result<model::StoredImage>> StoredImages::push(model::StoredImag
     SKEP_CO_TRY(co_await fetch(*extended, model::NodeId()));
   }
   reserve(image);
-  SKEP_CO_TRY_ASSIGN(image.size, co_await copy_from_runtime(image));
+  SKEP_CO_TRY_ASSIGN(image.size, co_await copy_from_runtime(image, usable ? &*usable : nullptr));
   SKEP_CO_TRY(manager_.require());
   SKEP_CO_TRY(co_await wait_for_majority(image));
   SKEP_CO_TRY(manager_.require());

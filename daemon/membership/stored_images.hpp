@@ -40,14 +40,17 @@ class StoredImages {
   void stop() { background_.cancel(); }
 
   // push() stores a local image on the managers. copies() counts the managers that have each image.
-  asio::awaitable<Result<model::StoredImage>> push(model::StoredImage image);
+  asio::awaitable<Result<model::StoredImage>> push(model::StoredImage image,
+                                                   std::optional<manager::Digests> usable);
   asio::awaitable<manager::ImageCopies> copies();
   // See Control::lost_images().
   asio::awaitable<std::set<std::string>> lost();
   // Waits a while until requests::check_other_copies() succeeds. Errors: its own.
   asio::awaitable<Status> wait_for_other_copies(model::NodeId leaving);
-  // The digests of the blobs that this manager stores.
-  asio::awaitable<Result<std::vector<std::string>>> blobs() { return folders_.list_blobs(); }
+  // See Control::stored_blobs().
+  asio::awaitable<Result<manager::Digests>> blobs(manager::Digests images) {
+    return folders_.list_blobs(std::move(images));
+  }
 
  private:
   using Handled = asio::awaitable<Result<std::string>>;
@@ -82,11 +85,13 @@ class StoredImages {
   void reserve(const model::StoredImage& image);
   // Copies the missing blobs of all platforms into the image's folder, and returns the total size
   // of the image's blobs in bytes. Requires: the caller holds the lock for the image's digest in
-  // `locks_`.
+  // `locks_`. `usable` is as for Control::push_image(), or null.
   asio::awaitable<Result<int64_t>> fill_folder(model::StoredImage image,
                                                image_store::ImageFolders::Check check,
-                                               CopyBlob copy);
-  asio::awaitable<Result<int64_t>> copy_from_runtime(model::StoredImage image);
+                                               CopyBlob copy,
+                                               const manager::Digests* usable = nullptr);
+  asio::awaitable<Result<int64_t>> copy_from_runtime(model::StoredImage image,
+                                                     const manager::Digests* usable);
   asio::awaitable<Status> wait_for_majority(model::StoredImage image);
   // Downloads the image's missing blobs from the other managers, trying `first` first.
   asio::awaitable<Status> fetch(model::StoredImage image, model::NodeId first);

@@ -31,7 +31,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} gives no metrics. Does skepd run, with `listen` under [metrics]?"
+          summary: "{{ $labels.instance }} gives no metrics. Does skepd run, and is its metrics port open?"
 
       - alert: SkepServiceBelowCount
         expr: max without (instance) (skep_service_tasks_desired - skep_service_tasks_running) > 0

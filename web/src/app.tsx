@@ -25,6 +25,7 @@ import { TaskView } from "./views/task";
 import { Volumes } from "./views/volumes";
 
 const SECTIONS = ["", "services", "stacks", "nodes", "volumes", "backups", "secrets", "drivers", "events"];
+const STACK_SECTIONS = ["", "services", "stacks", "secrets", "events"]; // for a user of some stacks
 
 /** The parts of #/SECTION/NAME/TAB. Unlike decodeURIComponent, this accepts a broken escape. */
 function address() {
@@ -101,7 +102,7 @@ function Frame({ user, role }: { user: string; role: string }) {
           skep
         </a>
         <nav aria-label="Views">
-          {SECTIONS.map((section) => (
+          {(session.login?.Stacks ? STACK_SECTIONS : SECTIONS).map((section) => (
             <a
               href={href(section)}
               aria-current={section === (place.section === "deploy" ? "stacks" : place.section) && "page"}

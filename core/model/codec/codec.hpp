@@ -42,6 +42,7 @@
   X(NodeDescription, "description")      \
   X(NodeStatus, "status")                \
   X(NodeTrust, "trust")                  \
+  X(Notifications, "notifications")      \
   X(OverlayEndpoint, "overlay endpoint") \
   X(Port, "port")                        \
   X(PortConfig, "port")                  \

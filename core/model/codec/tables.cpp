@@ -11,6 +11,7 @@
 #include "core/model/codec/file.pb.h"
 #include "core/model/codec/https_tables.hpp"
 #include "core/model/codec/network.pb.h"
+#include "core/model/codec/notify_tables.hpp"
 #include "core/model/codec/required_level.hpp"
 #include "core/model/codec/stack.pb.h"
 #include "core/model/codec/volume.pb.h"
@@ -111,6 +112,7 @@ void fields(auto& visit, Is<model::ClusterSpec> auto& value) {
   SKEP_FIELD(encrypt_networks);
   SKEP_FIELD(network_key_generation);
   SKEP_FIELD(hold_feature_level);
+  SKEP_FIELD(metrics_port);
 }
 
 void fields(auto& visit, Is<model::RootRotation> auto& value) {
@@ -133,6 +135,9 @@ void fields(auto& visit, Is<model::User> auto& value) {
   SKEP_FIELD(role);
   SKEP_FIELD(certificate_digest);
   SKEP_FIELD_AS(created_at, created_at_unix_ns);
+  SKEP_FIELD_AS(scope.stacks, stacks);
+  SKEP_FIELD_AS(scope.grants, grants);
+  SKEP_FIELD(address);
 }
 
 void fields(auto& visit, Is<model::PlatformManifest> auto& value) {
@@ -152,6 +157,7 @@ void fields(auto& visit, Is<model::StoredImage> auto& value) {
   SKEP_FIELD_AS(pushed_at, pushed_at_unix_ns);
   SKEP_FIELD(replaced);
   SKEP_FIELD(extends);
+  SKEP_FIELD(owner);
 }
 
 void fields(auto& visit, Is<model::Cluster> auto& value) {
@@ -179,6 +185,7 @@ void fields(auto& visit, Is<model::Cluster> auto& value) {
   SKEP_FIELD(https_credentials);
   SKEP_FIELD(failing_sites);
   SKEP_FIELD(backups);
+  SKEP_FIELD(notifications);
   SKEP_FIELD(images);
   SKEP_FIELD(feature_level);
 }
@@ -470,6 +477,7 @@ void fields(auto& visit, Is<model::TaskSpec> auto& value) {
   SKEP_FIELD(host_ports);
   SKEP_FIELD(allowed_clients);
   SKEP_FIELD(network_of);
+  SKEP_FIELD(guarded_volumes);
 }
 
 void fields(auto& visit, Is<model::UpdateConfig> auto& value) {
@@ -520,6 +528,7 @@ void fields(auto& visit, Is<model::ServiceSpec> auto& value) {
   SKEP_FIELD(rollback);
   SKEP_FIELD(endpoint);
   SKEP_FIELD(as_given);
+  SKEP_FIELD(owner);
   if constexpr (kReads<decltype(visit)>) {
     // `settings` isn't stored, so derive it from the labels. Ignore errors: a bad label can only be
     // in a request forwarded to the leader, which validates and rejects that request afterwards.
@@ -676,6 +685,7 @@ void fields(auto& visit, Is<model::NetworkSpec> auto& value) {
   SKEP_FIELD(auxiliary);
   SKEP_FIELD(more_subnets);
   SKEP_FIELD(internal);
+  SKEP_FIELD(owner);
 }
 
 void fields(auto& visit, Is<model::Network> auto& value) {
@@ -697,6 +707,7 @@ void fields(auto& visit, Is<model::FileSpec> auto& value) {
   SKEP_FIELD(labels);
   SKEP_FIELD(data);
   SKEP_FIELD(templating);
+  SKEP_FIELD(owner);
 }
 
 template <class File>
@@ -720,6 +731,7 @@ void fields(auto& visit, Is<model::StackRevision> auto& value) {
   SKEP_FIELD(changed);
   SKEP_FIELD(rollback_to);
   SKEP_FIELD(notes);
+  SKEP_FIELD(message);
 }
 
 void fields(auto& visit, Is<model::StackChange> auto& value) {
@@ -735,6 +747,7 @@ void fields(auto& visit, Is<model::StackChange> auto& value) {
   SKEP_FIELD(removed);
   SKEP_FIELD(notes);
   SKEP_FIELD(reason);
+  SKEP_FIELD(message);
 }
 
 // --- the functions of codec.hpp

@@ -43,6 +43,7 @@ void fields(auto& visit, Is<model::VolumeRecord> auto& value) {
   SKEP_FIELD(driver);
   SKEP_FIELD(labels);
   SKEP_FIELD(mounts);
+  SKEP_FIELD(owner);
 }
 
 void fields(auto& visit, Is<model::VolumeNews> auto& value) {

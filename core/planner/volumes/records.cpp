@@ -84,6 +84,20 @@ VolumeRecord merged(const store::View& view, const VolumeRecord& stored,
   return row;
 }
 
+// Whether the stack of `spec` may become the owner of a row that has none. A scoped user must not gain
+// a volume by naming it, unless an administrator has restored it for that stack.
+bool may_adopt(const VolumeRecord& row, const model::ServiceSpec& spec) {
+  return row.owner.empty() &&
+         (row.filled || std::ranges::count(spec.task.guarded_volumes, row.name) == 0) &&
+         std::ranges::all_of(row.mounts, [&](const auto& one) { return one.stack == spec.owner; });
+}
+
+// A stack gains a volume that it declares, and gives up one that it has come to call external.
+void settle_owner(VolumeRecord& row, const model::ServiceSpec& spec, bool is_declared) {
+  if (is_declared && may_adopt(row, spec)) row.owner = spec.owner;
+  if (!is_declared && row.owner == spec.owner) row.owner.clear();
+}
+
 // Whether the row is of a network file system, but its node has just mounted something local. Someone
 // has then removed the volume there. A node is believed when it says that data is its own.
 bool is_plain_by_now(const VolumeRecord& row) {
@@ -174,6 +188,7 @@ void record_volumes(store::Draft& draft, const Seen& seen) {
         continue;
       VolumeRecord row = stored ? *stored : assigned;
       // The labels that a removed service had last are more recent than its tasks'.
+      if (task.wanted()) settle_owner(row, *spec, !assigned.owner.empty());
       if (stored && draft.service(task.service)) row = merged(draft, row, assigned);
       row.id = id;
       if (has_used_volumes(task)) confirm(draft, seen, assigned, row);
@@ -182,12 +197,18 @@ void record_volumes(store::Draft& draft, const Seen& seen) {
   }
 }
 
-// Writes down a service's labels, for the time when it is removed or no longer has the mount.
+// Writes down a service's labels, for the time when it is removed or no longer has the mount. A stack
+// that has taken the service over from `docker stack deploy` gets its volumes too.
 void keep_labels(store::Draft& draft, const model::ServiceSpec& spec) {
   for (const auto& stored : draft.tagged<VolumeRecord>(store::mounted_by_tag(spec.name))) {
     VolumeRecord row = *stored;
     for (ServiceMount& mount : row.mounts) {
-      if (mount.service == spec.name) mount.labels = store::labels_of(spec, mount);
+      if (mount.service != spec.name) continue;
+      mount.labels = store::labels_of(spec, mount);
+      const model::Mount* own = store::mount_in(spec, mount);
+      const bool is_declared =
+          own && own->volume && model::stack_name(own->volume->labels) == spec.owner;
+      if (own || mount.source.empty()) settle_owner(row, spec, is_declared || mount.source.empty());
     }
     draft.put(std::move(row));
   }
@@ -238,7 +259,8 @@ class VolumeRecords final : public Module {
     const store::Row<model::ServiceSpec> last = change.after ? view.spec_of(*change.after) : before;
     if (!change.after ||
         (last != before &&
-         (model::data_labels_in(last->labels) != model::data_labels_in(before->labels) ||
+         (last->owner != before->owner ||
+          model::data_labels_in(last->labels) != model::data_labels_in(before->labels) ||
           last->task.container.mounts != before->task.container.mounts)))
       changed_specs_.push_back(last);
   }

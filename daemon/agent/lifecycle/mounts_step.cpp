@@ -11,6 +11,7 @@
 #include <set>
 
 #include "core/base/text.hpp"
+#include "core/model/stack.hpp"
 #include "core/rules/docker_paths.hpp"
 #include "core/rules/mounts.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
@@ -18,6 +19,10 @@
 
 namespace skep::agent {
 namespace {
+
+// Set by skep: Marks a volume that a user of some stacks has declared. No other stack can declare it too,
+// except as external. The value is the volume's name, so that it doesn't hold for a copy under another name.
+constexpr char kGuardedLabel[] = "skep.stack.guarded";
 
 // Lists the node's /run, sorted. Skips symlinks, which a bind mount would resolve on the node.
 Status list_run_folder(const std::string& path, std::vector<std::string>* names) {
@@ -48,6 +53,10 @@ class MountsStep final : public ContainerStep {
     SKEP_CO_TRY(co_await check_binds());
     std::vector<model::Mount> own = wanted();
     SKEP_CO_TRY(co_await make_room_for_socket(&own));
+    for (model::Mount& mount : own) {
+      if (mount.volume && is_guarded(mount.source))
+        mount.volume->labels[kGuardedLabel] = mount.source;
+    }
     const std::vector<model::Mount> all =
         all_mounts(container_.config, own, parse_image_config(container_.stored.image_config));
     for (const model::Mount& mount : all) {
@@ -55,6 +64,7 @@ class MountsStep final : public ContainerStep {
       if (mount.is_volume()) {
         SKEP_CO_TRY(check_not_spare(mount.source));
         SKEP_CO_TRY(check_not_lost(mount));
+        SKEP_CO_TRY(check_not_foreign(mount));
         warn_if_removed(mount);
         SKEP_CO_TRY_ASSIGN(PublishedVolume volume,
                            co_await container_.node.volumes.publish(container_.config.id, mount,
@@ -111,6 +121,25 @@ class MountsStep final : public ContainerStep {
                     "start empty: skep --node {1} volume create {0}",
                     name, node, is_new ? " (another task has created a new one)" : "",
                     is_new ? " --replace" : ""));
+  }
+
+  bool is_guarded(const std::string& volume) const {
+    return std::ranges::count(container_.config.spec.guarded_volumes, volume) > 0;
+  }
+
+  // Keeps a scoped user's stack and any other apart if both declare a volume of one name, whichever
+  // starts first (TaskSpec::guarded_volumes). A volume's labels say for which stack this node has made
+  // it. The managers expect a guarded volume only if they have recorded it as that stack's own.
+  Status check_not_foreign(const model::Mount& mount) const {
+    const std::string& name = mount.source;
+    const Result<Volume> volume = container_.node.volumes.find(name);
+    const std::string stack = mount.volume ? model::stack_name(mount.volume->labels) : "";
+    if (!volume || stack.empty() || model::stack_name(volume->labels) == stack) return {};
+    if (is_guarded(name) ? is_expected(name)
+                         : model::label_value(volume->labels, kGuardedLabel) != name)
+      return {};
+    return fail(ErrorKind::conflict,
+                "the volume " + name + " is taken; choose another name, or declare it as external");
   }
 
   // Refuses to mount the outdated copy that `volume move` has left on this node, unless the

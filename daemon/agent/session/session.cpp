@@ -411,6 +411,7 @@ Status AgentSession::State::take_session_item(const LinkPtr& link, const std::st
   if (node) plan.wanted_role = node->role;
   take_trust(link, item);
   for (const rpc::TunnelOrder& order : item.tunnels()) open_tunnel(order);
+  if (events.on_metrics_port) events.on_metrics_port(static_cast<uint16_t>(item.metrics_port()));
   if (node && events.on_node && !stopped) events.on_node(*node);
   return {};
 }

@@ -52,6 +52,7 @@ Status parse_deploy_field(const std::string& key, const Json& json, StackDeploy&
   if (key == "Prune") return Codec<bool>::parse(json, deploy.prune, path);
   if (key == "Keep") return Codec<std::vector<std::string>>::parse(json, deploy.keep, path);
   if (key == "Notes") return Codec<std::vector<std::string>>::parse(json, change.notes, path);
+  if (key == "Message") return Codec<std::string>::parse(json, change.message, path);
   if (key == "SkipJobs") return Codec<bool>::parse(json, change.skips_jobs, path);
   return fail(ErrorKind::invalid, "a deploy has no field " + key);
 }

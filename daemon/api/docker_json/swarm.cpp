@@ -73,10 +73,15 @@ const Rows<SwarmView> kTokenRows = {
 }  // namespace
 
 SKEP_TABLE(Spec) = {
-    {"Name", SKEP_AS(DefaultIfZero, name)}, {"Labels", SKEP_AT(labels)},
-    {"Orchestration", &kOrchestrationRows}, {"Raft", &kRaftRows},
-    {"Dispatcher", &kDispatcherRows},       {"CAConfig", &kCaRows},
-    {"TaskDefaults", &kTaskDefaultRows},    {"EncryptionConfig", &kEncryptionRows},
+    {"Name", SKEP_AS(DefaultIfZero, name)},
+    {"Labels", SKEP_AT(labels)},
+    {"Orchestration", &kOrchestrationRows},
+    {"Raft", &kRaftRows},
+    {"Dispatcher", &kDispatcherRows},
+    {"CAConfig", &kCaRows},
+    {"TaskDefaults", &kTaskDefaultRows},
+    {"EncryptionConfig", &kEncryptionRows},
+    {"MetricsPort", SKEP_AT(metrics_port), Show::if_not_empty},
 };
 
 SKEP_TABLE(SwarmView) = {

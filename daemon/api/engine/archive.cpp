@@ -80,8 +80,8 @@ Answer put_archive(Context& context, const Request& request, Exchange& exchange)
 }  // namespace
 
 const Routes kArchiveRoutes = {
-    {"GET", "/containers/{id}/archive", &get_archive, Role::deploy},
-    {"PUT", "/containers/{id}/archive", &put_archive, Role::deploy, Fresh::no, kStreamedBody},
+    {"GET", "/containers/{id}/archive", &get_archive, kStackDeployOnNode},
+    {"PUT", "/containers/{id}/archive", &put_archive, kStackDeployOnNode, Fresh::no, kStreamedBody},
 };
 
 }  // namespace skep::api

@@ -91,8 +91,8 @@ Answer resize_container(Context& context, const Request& request, Exchange&) {
 }  // namespace
 
 const Routes kAttachRoutes = {
-    {"POST", "/containers/{id}/attach", &attach_container, Role::deploy},
-    {"POST", "/containers/{id}/resize", &resize_container, Role::deploy},
+    {"POST", "/containers/{id}/attach", &attach_container, kStackDeployOnNode},
+    {"POST", "/containers/{id}/resize", &resize_container, kStackDeployOnNode},
 };
 
 }  // namespace skep::api

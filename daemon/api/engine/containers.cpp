@@ -204,9 +204,9 @@ Answer wait(Context& context, const Request& request, Exchange& exchange) {
 
 const Routes kContainerRoutes = {
     {"GET", "/containers/json", &list_containers, Role::read},
-    {"GET", "/containers/{id}/json", &inspect_container, Role::read},
-    {"GET", "/containers/{id}/logs", &logs, Role::read},
-    {"POST", "/containers/{id}/wait", &wait, Role::read},
+    {"GET", "/containers/{id}/json", &inspect_container, kStackReadOnNode},
+    {"GET", "/containers/{id}/logs", &logs, kStackReadOnNode},
+    {"POST", "/containers/{id}/wait", &wait, kStackReadOnNode},
 };
 
 }  // namespace skep::api

@@ -4,6 +4,7 @@
 
 #include "core/base/time_text.hpp"
 #include "core/rules/files.hpp"
+#include "core/rules/scopes.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/filters.hpp"
 #include "daemon/api/handler/json_text.hpp"
@@ -132,7 +133,9 @@ bool named(const Filters& filters, std::string_view type, const Event& event) {
   });
 }
 
-bool wanted(const Filters& filters, const Event& event) {
+bool wanted(const Request& request, const Filters& filters, const Event& event) {
+  if (request.principal.scope && !model::covers(*request.principal.scope, event.owner))
+    return false;
   if (event.type == kAuditEvent && !filters.has("type")) return false;
   // Strip the details after the colon, so that event=exec_start matches "exec_start: sh".
   const std::string_view action = std::string_view(event.action).substr(0, event.action.find(':'));
@@ -147,10 +150,10 @@ bool wanted(const Filters& filters, const Event& event) {
          filters.allows_label("label", event.attributes);
 }
 
-asio::awaitable<void> follow(EventLog::Reader& reader, const Filters& filters,
-                             const EventSpan& span, Exchange& exchange) {
+asio::awaitable<void> follow(EventLog::Reader& reader, const Request& request,
+                             const Filters& filters, const EventSpan& span, Exchange& exchange) {
   while (std::optional<Event> event = co_await reader.next(span.until)) {
-    if (!wanted(filters, *event) || (span.until && event->time > span.until)) continue;
+    if (!wanted(request, filters, *event) || (span.until && event->time > span.until)) continue;
     if (!co_await exchange.write(line_of(*event))) co_return;
   }
 }
@@ -168,15 +171,16 @@ Answer events(Context& context, const Request& request, Exchange& exchange) {
   if (!co_await exchange.begin_stream(200, "application/json")) co_return Response::sent();
   for (const auto& event : kept) {
     const bool in_time = event->time >= span.since && (!span.until || event->time <= span.until);
-    if (!span.since || !in_time || !wanted(filters, *event)) continue;
+    if (!span.since || !in_time || !wanted(request, filters, *event)) continue;
     if (!co_await exchange.write(line_of(*event))) co_return Response::sent();
   }
   async::CoroutineGroup feeds(context.loop.get_executor());
-  if (filters.has("type") && filters.allows_equal("type", kAuditEvent) && !request.forwarded) {
+  if (filters.has("type") && filters.allows_equal("type", kAuditEvent) && !request.forwarded &&
+      !context.scope) {
     follow_other_managers(context, request, span, reader, feeds);
   }
   if (span.until && span.until <= now) co_await feeds.done_by(base::mono_time() + kPastAuditsWait);
-  co_await exchange.until_gone(follow(reader, filters, span, exchange));
+  co_await exchange.until_gone(follow(reader, request, filters, span, exchange));
   feeds.cancel();
   co_await feeds.done();
   co_return Response::sent();
@@ -184,6 +188,6 @@ Answer events(Context& context, const Request& request, Exchange& exchange) {
 
 }  // namespace
 
-const Routes kEventRoutes = {{"GET", "/events", &events, Role::read}};
+const Routes kEventRoutes = {{"GET", "/events", &events, kStackRead}};
 
 }  // namespace skep::api

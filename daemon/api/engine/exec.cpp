@@ -139,10 +139,10 @@ Answer inspect_exec(Context& context, const Request& request, Exchange&) {
 }  // namespace
 
 const Routes kExecRoutes = {
-    {"POST", "/containers/{id}/exec", &create_exec, Role::deploy},
-    {"POST", "/exec/{id}/start", &start, Role::deploy},
-    {"POST", "/exec/{id}/resize", &resize, Role::deploy},
-    {"GET", "/exec/{id}/json", &inspect_exec, Role::deploy},
+    {"POST", "/containers/{id}/exec", &create_exec, kStackDeployOnNode},
+    {"POST", "/exec/{id}/start", &start, kStackDeployOnNode},
+    {"POST", "/exec/{id}/resize", &resize, kStackDeployOnNode},
+    {"GET", "/exec/{id}/json", &inspect_exec, kStackDeployOnNode},
 };
 
 }  // namespace skep::api

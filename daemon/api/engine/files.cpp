@@ -57,7 +57,7 @@ Answer create_file(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(create.spec, docker_json::parse_file_spec(request.body));
   SKEP_CO_TRY(model::validate_file_spec(model::kKindOf<File>, create.spec));
   SKEP_CO_TRY(model::refuse_system_name(create.spec.name));
-  SKEP_CO_TRY_ASSIGN(const std::string id, co_await context.control.write(std::move(create)));
+  SKEP_CO_TRY_ASSIGN(const std::string id, co_await api::write(context, std::move(create)));
   co_return Response::json(docker_json::created_to_json(id), 201);
 }
 
@@ -69,7 +69,7 @@ Answer update_file(Context& context, const Request& request, Exchange&) {
   update.id = file->id;
   SKEP_CO_TRY_ASSIGN(update.version, need_version(request));
   SKEP_CO_TRY_ASSIGN(update.spec, docker_json::parse_file_spec(request.body));
-  SKEP_CO_TRY(co_await context.control.write(std::move(update)));
+  SKEP_CO_TRY(co_await api::write(context, std::move(update)));
   co_return Response::empty(200);
 }
 
@@ -78,7 +78,7 @@ Answer remove_file(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::Row<File> file, file_in_path<File>(context, request));
   SKEP_CO_TRY(model::may_manage(request.principal, file->spec.name));
   const manager::RemoveFile<File> remove{file->id};
-  SKEP_CO_TRY(co_await context.control.write(remove));
+  SKEP_CO_TRY(co_await api::write(context, remove));
   co_return Response::empty(204);
 }
 
@@ -86,11 +86,11 @@ Answer remove_file(Context& context, const Request& request, Exchange&) {
 
 // clang-format off
 #define SKEP_FILE_ROUTES(Type, noun)                                                             \
-  {"GET", "/" noun "s", &list_route<select_files<model::Type>>, Role::read, Fresh::required},    \
+  {"GET", "/" noun "s", &list_route<select_files<model::Type>>, kStackRead, Fresh::required},    \
   {"POST", "/" noun "s/create", &create_file<model::Type>, Role::deploy},                        \
-  {"GET", "/" noun "s/{id}", &inspect_file<model::Type>, Role::read, Fresh::required},           \
+  {"GET", "/" noun "s/{id}", &inspect_file<model::Type>, kStackRead, Fresh::required},           \
   {"POST", "/" noun "s/{id}/update", &update_file<model::Type>, Role::deploy, Fresh::required},  \
-  {"DELETE", "/" noun "s/{id}", &remove_file<model::Type>, Role::deploy, Fresh::required},
+  {"DELETE", "/" noun "s/{id}", &remove_file<model::Type>, kStackDeploy, Fresh::required},
 // clang-format on
 
 const Routes kFileRoutes = {SKEP_FILE_KINDS(SKEP_FILE_ROUTES)};

@@ -191,16 +191,17 @@ Answer resolve_image(Context& context, const Request& request, Exchange&) {
   const std::optional<agent::RegistryAuth> auth =
       parse_registry_auth(request.registry_auth.value_or("")).value_or(std::nullopt);
   Result<agent::RemoteImage> found;
-  if (const auto held = resolve_stored_image(context.control.store(), name)) {
+  if (const auto held = resolve_stored_image(need_store(context).value_or(nullptr), name,
+                                             request.query_value("stack"))) {
     found = *held;
   } else {
     found = co_await context.images.resolve(name, auth);
   }
   if (!found) {
-    context.image_lookups.note_failure(name, found.error());
+    context.shared.image_lookups.note_failure(name, found.error());
     co_return fail(found.error());
   }
-  context.image_lookups.note_success(name, *found);
+  context.shared.image_lookups.note_success(name, *found);
   Json platforms = Json::array();
   for (const agent::RemoteImage::Platform& one : found->platforms) {
     platforms.push_back(Json{{"architecture", one.architecture}, {"os", one.os}});
@@ -235,7 +236,7 @@ const Routes kImageRoutes = {
     {"POST", "/images/create", &create_image, Role::deploy},
     {"GET", "/images/{name...}/json", &inspect_image, Role::read},
     {"DELETE", "/images/{name...}", &remove_image, Role::deploy},
-    {"GET", "/distribution/{name...}/json", &resolve_image, Role::deploy, Fresh::preferred},
+    {"GET", "/distribution/{name...}/json", &resolve_image, kStackDeploy, Fresh::preferred},
     {"POST", "/auth", &check_login, Role::deploy},
 };
 

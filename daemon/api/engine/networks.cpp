@@ -52,9 +52,10 @@ NetworkView network_view(const agent::Networks::Local& network) {
 // A copy of the data needed to list networks. It is made on the event loop; any thread may read it.
 struct NetworkSources {
   NetworkSources(const Context& context, const LargeRead& read)
-      : snapshot(read.store().value_or(nullptr)),
-        local(context.networks.local_networks()),
-        containers(context.containers.list()) {
+      : snapshot(read.store().value_or(nullptr)) {
+    if (context.scope) return;  // no stack owns what is on this node
+    local = context.networks.local_networks();
+    containers = context.containers.list();
     if (!snapshot) sent = context.networks.cluster_networks();
   }
 
@@ -287,7 +288,7 @@ asio::awaitable<Status> remove_view(Context& context, const NetworkView& view) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   SKEP_CO_TRY_ASSIGN(const store::Row<model::Network> network, find_network(*store, view.id));
   const manager::RemoveNetwork remove{network->id};
-  SKEP_CO_TRY(co_await context.control.write(remove));
+  SKEP_CO_TRY(co_await api::write(context, remove));
   co_return Status();
 }
 
@@ -475,13 +476,13 @@ asio::awaitable<Status> resolve_standalone_networks(
 }
 
 const Routes kNetworkRoutes = {
-    {"GET", "/networks", &list_networks, Role::read, Fresh::preferred},
-    {"GET", "/networks/{id}", &inspect_network, Role::read, Fresh::preferred},
+    {"GET", "/networks", &list_networks, kStackRead, Fresh::preferred},
+    {"GET", "/networks/{id}", &inspect_network, kStackRead, Fresh::preferred},
     {"POST", "/networks/create", &create_network, Role::deploy},
     {"POST", "/networks/prune", &prune_networks, Role::deploy, Fresh::required},
     {"POST", "/networks/{id}/connect", &connect_network, Role::deploy},
     {"POST", "/networks/{id}/disconnect", &disconnect_network, Role::deploy},
-    {"DELETE", "/networks/{id}", &remove_network, Role::deploy, Fresh::preferred},
+    {"DELETE", "/networks/{id}", &remove_network, kStackDeploy, Fresh::preferred},
 };
 
 }  // namespace skep::api

@@ -78,8 +78,8 @@ Answer remove_node(Context& context, const Request& request, Exchange&) {
 }  // namespace
 
 const Routes kNodeRoutes = {
-    {"GET", "/nodes", &list_nodes, Role::read, Fresh::required},
-    {"GET", "/nodes/{id}", &inspect_node, Role::read, Fresh::required},
+    {"GET", "/nodes", &list_nodes, kStackRead, Fresh::required},
+    {"GET", "/nodes/{id}", &inspect_node, kStackRead, Fresh::required},
     {"POST", "/nodes/{id}/update", &update_node, Role::admin, Fresh::required},
     {"DELETE", "/nodes/{id}", &remove_node, Role::admin, Fresh::required},
 };

@@ -6,6 +6,7 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "core/requests/stack_rights.hpp"
 #include "core/rules/host_grants.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/networks.hpp"
@@ -28,7 +29,7 @@ Result<model::ServiceSpec> requested_spec(const Request& request) {
   SKEP_TRY_ASSIGN(model::ServiceSpec spec, docker_json::parse_service_spec(request.body));
   SKEP_TRY(model::validate_service_spec(spec));
   SKEP_TRY(model::apply_host_labels(spec.labels, spec.task.container));
-  SKEP_TRY(model::admin_only(request.principal, model::host_access(spec)));
+  SKEP_TRY(model::may_use_host(request.principal, model::host_access(spec)));
   return spec;
 }
 
@@ -47,13 +48,13 @@ Answer create_service(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY(login_is_usable(request.registry_auth.value_or("")));
   spec.task.registry_auth = request.registry_auth.value_or("");
   SKEP_CO_TRY(may_steer_group(request.principal, *store, spec, nullptr));
-  pin_stored_image(*store, nullptr, spec.task);
+  pin_stored_image(*store, nullptr, spec.task, spec.owner);
   std::vector<std::string> warnings =
-      co_await context.image_lookups.complete(context.images, nullptr, &spec.task);
+      co_await context.shared.image_lookups.complete(context.images, nullptr, &spec.task);
   SKEP_CO_TRY_ASSIGN(store, need_store(context));
   SKEP_CO_TRY(settle_spec(spec, nullptr, *store, warnings));
   manager::CreateService create{spec};
-  SKEP_CO_TRY_ASSIGN(const std::string id, co_await context.control.write(std::move(create)));
+  SKEP_CO_TRY_ASSIGN(const std::string id, co_await api::write(context, std::move(create)));
   co_return Response::json(with_warnings(docker_json::created_to_json(id), warnings), 201)
       .about("service", spec.name)
       .about("image", spec.task.container.image);
@@ -111,7 +112,34 @@ Result<std::string> credentials(const store::View& store, const model::Service& 
   const uint64_t version =
       from == "previous-spec" ? service.previous_spec_version : service.spec_version;
   const auto spec = store.spec({service.id, version});
-  return spec ? inherited_login(spec->task, image) : std::string();
+  return spec ? inherited_login(request.principal, spec->task, image) : std::string();
+}
+
+// Checks that a scoped user may give a service `spec`, as in a deploy of only that service.
+Status admit_spec(const Context& context, const Request& request, model::ServiceSpec& spec,
+                  const requests::RegistryAnswers& answers) {
+  if (!context.scope) return {};
+  SKEP_TRY_ASSIGN(const store::View* whole, need_whole_store(context));
+  model::StackChange change{.stack = spec.owner, .services = {spec}};
+  SKEP_TRY(requests::admit_change(*whole, request.principal, change, &answers));
+  spec = std::move(change.services.front());
+  return {};
+}
+
+// Asks the registry for a scoped user's new image, and pins it. The client's own lookup proves nothing.
+asio::awaitable<requests::RegistryAnswers> confirm_image(Context& context,
+                                                         const model::TaskSpec& before,
+                                                         model::TaskSpec& task) {
+  requests::RegistryAnswers answers;
+  const std::string& image = task.container.image;
+  if (!context.scope || image == before.container.image ||
+      resolve_stored_image(need_store(context).value_or(nullptr), image))
+    co_return answers;
+  const auto login = parse_registry_auth(task.registry_auth).value_or(std::nullopt);
+  const Result<agent::RemoteImage> found = co_await context.images.resolve(image, login);
+  if (found) pin_image(task, *found);
+  answers[image] = found.map([](const auto&) {});
+  co_return answers;
 }
 
 Status may_roll_back(const store::View& store, const model::Service& service, uint64_t version,
@@ -121,7 +149,7 @@ Status may_roll_back(const store::View& store, const model::Service& service, ui
   // produce, and the leader would roll back to a spec that was never checked.
   if (version > service.meta.version) return fail(ErrorKind::conflict, "update out of sequence");
   const auto previous = store.spec({service.id, service.previous_spec_version});
-  return previous ? model::admin_only(principal, model::host_access(*previous)) : Status();
+  return previous ? model::may_use_host(principal, model::host_access(*previous)) : Status();
 }
 
 Answer update_service(Context& context, const Request& request, Exchange&) {
@@ -137,10 +165,15 @@ Answer update_service(Context& context, const Request& request, Exchange&) {
   if (rollback == "previous") {  // the body only echoes what the client saw
     SKEP_CO_TRY(may_roll_back(*store, *service, version, request.principal));
     std::vector<std::string> warnings;
-    if (const auto previous = store->spec({service->id, service->previous_spec_version}))
+    if (const auto previous = store->spec({service->id, service->previous_spec_version})) {
+      model::ServiceSpec restored = *previous;
+      restored.owner = before->owner;
+      const requests::RegistryAnswers ran_before = {{restored.task.container.image, Status()}};
+      SKEP_CO_TRY(admit_spec(context, request, restored, ran_before));
       warnings = rollback_warnings(*before, *previous);
+    }
     const manager::RollbackService roll_back{service->id, version};
-    SKEP_CO_TRY(co_await context.control.write(roll_back));
+    SKEP_CO_TRY(co_await api::write(context, roll_back));
     co_return Response::json(with_warnings("{\"Warnings\":null}", warnings));
   }
   if (!rollback.empty() && rollback != "none") {
@@ -153,6 +186,7 @@ Answer update_service(Context& context, const Request& request, Exchange&) {
                    "renaming services is not supported; create a service with the new name, and "
                    "remove this one");
   }
+  after.owner = before->owner;
   SKEP_CO_TRY_ASSIGN(after.task.registry_auth,
                      credentials(*store, *service, request, after.task.container.image));
   // Replace network names with ids, as in stored specs, so that a name doesn't look like a change.
@@ -163,18 +197,21 @@ Answer update_service(Context& context, const Request& request, Exchange&) {
     attachment.target = network->id.str();
   }
   SKEP_CO_TRY(may_steer_group(request.principal, *store, after, before.get()));
-  pin_stored_image(*store, &before->task, after.task);
+  pin_stored_image(*store, &before->task, after.task, stack_for_images(request.principal, after));
   std::vector<std::string> warnings =
-      co_await context.image_lookups.complete(context.images, &before->task, &after.task);
+      co_await context.shared.image_lookups.complete(context.images, &before->task, &after.task);
+  const requests::RegistryAnswers answers =
+      co_await confirm_image(context, before->task, after.task);
   SKEP_CO_TRY(keep_data_settings(after, *before, warnings));
   SKEP_CO_TRY_ASSIGN(store, need_store(context));  // the pointer doesn't outlive a suspension
   SKEP_CO_TRY(settle_spec(after, before.get(), *store, warnings));
+  SKEP_CO_TRY(admit_spec(context, request, after, answers));
   SKEP_CO_TRY_ASSIGN(const std::optional<int64_t> canary, request.query_number("canary"));
   if (canary.value_or(1) < 1)
     co_return fail(ErrorKind::invalid, "query canary: must be at least 1");
   manager::UpdateService update{service->id, version, after,
                                 static_cast<uint64_t>(canary.value_or(0))};
-  SKEP_CO_TRY(co_await context.control.write(std::move(update)));
+  SKEP_CO_TRY(co_await api::write(context, std::move(update)));
   co_return Response::json(with_warnings("{\"Warnings\":null}", warnings))
       .about("service", after.name)
       .about("image", after.task.container.image);
@@ -186,7 +223,7 @@ Answer remove_service(Context& context, const Request& request, Exchange&) {
                      find_service(*store, request.parameter("id")));
   SKEP_CO_TRY(model::may_manage(request.principal, service->name));
   const manager::RemoveService remove{service->id};
-  SKEP_CO_TRY(co_await context.control.write(remove));
+  SKEP_CO_TRY(co_await api::write(context, remove));
   co_return Response::empty(200);
 }
 
@@ -194,10 +231,10 @@ Answer remove_service(Context& context, const Request& request, Exchange&) {
 
 const Routes kServiceRoutes = {
     {"POST", "/services/create", &create_service, Role::deploy},
-    {"GET", "/services", &list_route<select_services>, Role::read, Fresh::required},
-    {"GET", "/services/{id}", &inspect_service, Role::read, Fresh::required},
-    {"POST", "/services/{id}/update", &update_service, Role::deploy, Fresh::required},
-    {"DELETE", "/services/{id}", &remove_service, Role::deploy, Fresh::required},
+    {"GET", "/services", &list_route<select_services>, kStackRead, Fresh::required},
+    {"GET", "/services/{id}", &inspect_service, kStackRead, Fresh::required},
+    {"POST", "/services/{id}/update", &update_service, kStackDeploy, Fresh::required},
+    {"DELETE", "/services/{id}", &remove_service, kStackDeploy, Fresh::required},
 };
 
 }  // namespace skep::api

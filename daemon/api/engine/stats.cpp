@@ -106,7 +106,7 @@ asio::awaitable<Result<std::string>> next_stats(Context& context, const std::str
     *last = std::move(reading);
     return {};
   };
-  SKEP_CO_TRY(co_await context.kernel_reads.run(read));
+  SKEP_CO_TRY(co_await context.shared.kernel_reads.run(read));
   co_return text;
 }
 
@@ -161,15 +161,15 @@ Answer container_top(Context& context, const Request& request, Exchange&) {
     text = json_text(json);
     return {};
   };
-  SKEP_CO_TRY(co_await context.kernel_reads.run(read));
+  SKEP_CO_TRY(co_await context.shared.kernel_reads.run(read));
   co_return Response::json(std::move(text));
 }
 
 }  // namespace
 
 const Routes kStatsRoutes = {
-    {"GET", "/containers/{id}/stats", &container_stats, Role::read},
-    {"GET", "/containers/{id}/top", &container_top, Role::read},
+    {"GET", "/containers/{id}/stats", &container_stats, kStackReadOnNode},
+    {"GET", "/containers/{id}/top", &container_top, kStackReadOnNode},
 };
 
 }  // namespace skep::api

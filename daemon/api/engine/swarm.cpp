@@ -106,7 +106,7 @@ Answer unlock(Context& context, const Request& request, Exchange&) {
 
 }  // namespace
 
-Result<const store::View*> need_store(const Context& context) {
+Result<const store::View*> need_whole_store(const Context& context) {
   const store::View* store = context.control.store();
   if (store && store->cluster()) return store;
   std::string text(kNotManager);

@@ -12,6 +12,8 @@
 #include "daemon/api/handler/host_facts.hpp"
 #include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/handler/lookup.hpp"
+#include "daemon/base/random_ids.hpp"
+#include "daemon/image_store/image_folders.hpp"
 #include "sdk/os/json.hpp"
 #include "sdk/os/systemd.hpp"
 
@@ -168,8 +170,18 @@ Answer info_of_node(Context& context, const Request&, Exchange&) {
   const std::string runtime = context.containers.runtime_problem();
   const std::string network = context.control.membership().network_error;
   if (!runtime.empty()) json["Warnings"].push_back("WARNING: " + runtime);
-  if (!network.empty()) json["Warnings"].push_back("WARNING: " + network);
+  if (!network.empty() && !context.scope) json["Warnings"].push_back("WARNING: " + network);
   co_return Response::json(json_text(json));
+}
+
+// Only this process can compute the answer. So a client that gets the same one from a machine and
+// through a manager knows that the machine is that node.
+Answer prove_identity(Context&, const Request& request, Exchange&) {
+  static const std::string secret = model::id_text(base::RandomIds().next());
+  image_store::BlobHash hash;
+  hash.add(secret);
+  hash.add(request.query_value("challenge"));
+  co_return Response::json(json_text(Json{{"Proof", hash.digest()}}));
 }
 
 }  // namespace
@@ -183,9 +195,10 @@ std::string swarm_header(const manager::Membership& membership) {
 }
 
 const Routes kSystemRoutes = {
-    {"GET", "/_ping", &ping, Role::read},
-    {"GET", "/version", &version, Role::read},
-    {"GET", "/info", &info_of_node, Role::read},
+    {"GET", "/_ping", &ping, kStackRead},
+    {"GET", "/version", &version, kStackRead},
+    {"GET", "/info", &info_of_node, kStackRead},
+    {"GET", "/skep/v1/proof", &prove_identity, Role::admin},
 };
 
 }  // namespace skep::api

@@ -234,8 +234,8 @@ Answer inspect_task(Context& context, const Request& request, Exchange&) {
 }  // namespace
 
 const Routes kTaskRoutes = {
-    {"GET", "/tasks", &list_route<select_tasks>, Role::read, Fresh::required},
-    {"GET", "/tasks/{id}", &inspect_task, Role::read, Fresh::required},
+    {"GET", "/tasks", &list_route<select_tasks>, kStackRead, Fresh::required},
+    {"GET", "/tasks/{id}", &inspect_task, kStackRead, Fresh::required},
 };
 
 }  // namespace skep::api

@@ -378,8 +378,8 @@ const Routes kVolumeRoutes = {
      &record_made_volume},
     {"POST", "/volumes/prune", &prune, Role::deploy, Fresh::no, kBodyBytesMax,
      &record_pruned_volumes},
-    {"GET", "/volumes", &list_volumes, Role::read, Fresh::preferred},
-    {"GET", "/volumes/{name...}", &inspect_volume, Role::read, Fresh::preferred},
+    {"GET", "/volumes", &list_volumes, kStackReadOnNode, Fresh::preferred},
+    {"GET", "/volumes/{name...}", &inspect_volume, kStackReadOnNode, Fresh::preferred},
     {"DELETE", "/volumes/{name...}", &remove_volume, Role::deploy, Fresh::preferred, kBodyBytesMax,
      &record_removed_volume},
 };

@@ -6,6 +6,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <deque>
 #include <initializer_list>
 #include <span>
 #include <string>
@@ -34,6 +35,29 @@ struct ClusterFeed;
 using ContainerRow = std::shared_ptr<const agent::Container>;
 using ContainerRows = std::vector<ContainerRow>;
 
+// What outlives a request, and belongs to the API itself.
+struct SharedState {
+  explicit SharedState(asio::io_context& loop)
+      : records(loop.get_executor()),
+        role_locks(loop.get_executor()),
+        feature_locks(loop.get_executor()) {}
+
+  ImageLookups image_lookups;
+  // By the text of a scope, which is empty for the whole cluster. Its watchers own a feed.
+  std::map<std::string, std::weak_ptr<ClusterFeed>> feeds;
+  // The threads that read cgroups and /proc. There are two, so that one slow `ps` (for `docker
+  // top`) doesn't hold up `docker stats`.
+  async::BlockingWork kernel_reads{2};
+  Records records;
+  async::NameLocks role_locks;     // see wait_for_role_lock() in routing.cpp
+  async::NameLocks feature_locks;  // a feature's begin with its name
+  // For each scoped user, the digests of the blobs that it has uploaded lately, oldest first.
+  std::map<std::string, std::deque<std::string>> uploads;
+  std::map<std::string, std::string> port_errors;  // why a TCP port isn't open, by its setting
+};
+
+// The request of a scoped user (core/rules/scopes.hpp) gets a copy of the server's Context, with that
+// scope. need_store(), LargeRead and write() then keep its handler inside the user's stacks.
 struct Context {
   asio::io_context& loop;
   manager::Control& control;
@@ -49,14 +73,10 @@ struct Context {
   agent::ContainerAccess& access;
   agent::VolumeCopies& copies;
   Page& page;
-  ImageLookups image_lookups{};
-  std::weak_ptr<ClusterFeed> feed{};  // its watchers own it
-  // The threads that read cgroups and /proc. There are two, so that one slow `ps` (for `docker
-  // top`) doesn't hold up `docker stats`.
-  async::BlockingWork kernel_reads{2};
-  Records records{loop.get_executor()};
-  async::NameLocks role_locks{loop.get_executor()};     // see wait_for_role_lock() in routing.cpp
-  async::NameLocks feature_locks{loop.get_executor()};  // a feature's begin with its name
+  SharedState& shared;
+  std::shared_ptr<const model::UserScope> scope{};            // null: the whole cluster
+  mutable std::shared_ptr<const store::View> scoped_store{};  // need_store() owns it
+  mutable store::Row<model::Cluster> scoped_for{};            // the row that it was made with
 };
 
 using Handler = Answer (*)(Context& context, const Request& request, Exchange& exchange);
@@ -88,13 +108,34 @@ inline constexpr uint64_t kBodyBytesMax = 4 << 20;  // the default; far above th
 using Recorder = asio::awaitable<Status> (*)(Context& context, const Request& request,
                                              model::NodeId node, const Response& response);
 
+// Who may call a route. A plain Role converts to one that no scoped user has.
+struct Permission {
+  enum class Scoped : uint8_t {
+    no,
+    // The handler reads only through need_store() or a LargeRead, and writes only through write().
+    yes,
+    // It is about one container, exec or volume. The manager checks that this is the user's
+    // (remote/forwarding.hpp), and the handler then runs on its node without the scope.
+    on_node,
+  };
+  constexpr Permission(Role lowest, Scoped with_scope = Scoped::no)
+      : role(lowest), scoped(with_scope) {}
+
+  Role role;  // the lowest that may call it
+  Scoped scoped;
+};
+inline constexpr Permission kStackRead{Role::read, Permission::Scoped::yes};
+inline constexpr Permission kStackDeploy{Role::deploy, Permission::Scoped::yes};
+inline constexpr Permission kStackReadOnNode{Role::read, Permission::Scoped::on_node};
+inline constexpr Permission kStackDeployOnNode{Role::deploy, Permission::Scoped::on_node};
+
 // Maps a method and a path pattern, such as "/nodes/{id}/update", to a handler. {name} matches one
 // path segment, and {name...} several. If two routes match, the earlier one wins.
 struct Route {
   std::string_view method;
   std::string_view pattern;
   Handler handler;
-  Role needs;  // the lowest role that may call it; checked before the body is read
+  Permission needs;  // checked before the body is read
   Fresh fresh = Fresh::no;
   uint64_t body_max = kBodyBytesMax;
   Recorder record = nullptr;
@@ -110,6 +151,7 @@ extern const Routes kServiceRoutes;
 extern const Routes kPlacementGroupRoutes;
 extern const Routes kRolloutRoutes;
 extern const Routes kStackRoutes;
+extern const Routes kStackVolumeRoutes;
 extern const Routes kComposeRoutes;
 extern const Routes kTaskRoutes;
 extern const Routes kContainerRoutes;
@@ -144,8 +186,14 @@ extern const Routes kAbsentRoutes;
 
 // Returns the cluster state, or an error (HTTP 503, as in Docker) if this node is not a manager.
 // Use the result only to look up single objects. To iterate over all objects of a type, use a
-// LargeRead, which runs off the event loop.
+// LargeRead, which runs off the event loop. With a scope, it has only what that user sees.
 Result<const store::View*> need_store(const Context& context);
+// The same, but whatever the scope. Nothing that is read from it may reach a scoped user unchecked.
+Result<const store::View*> need_whole_store(const Context& context);
+
+// Like Control::write(). With a scope, it also refuses the kinds of write that such a user never makes,
+// and the removal of what the user's stacks don't own. No error then names anything hidden.
+asio::awaitable<Result<std::string>> write(Context& context, manager::Write write);
 
 // Looks up the networks that a client named for a new standalone container, and rewrites `networks`
 // to the form stored in its spec (core/rules/network_attachments.hpp). Errors: not_found; denied

@@ -34,7 +34,8 @@ EventLog::EventLog(asio::io_context& loop, manager::Control& control,
                 change.id,
                 change.attributes,
                 "swarm",
-                change.time};
+                change.time,
+                change.owner};
     event.attributes["name"] = change.name;
     add(std::move(event));
   });

@@ -31,6 +31,7 @@ struct Event {
   model::Labels attributes;
   std::string scope;  // "local" or "swarm"
   model::WallTime time;
+  std::string owner{};  // the stack whose scoped users may see it; empty: none
 };
 
 // The Type of audit events, which record which user changed what. Docker has no such type.

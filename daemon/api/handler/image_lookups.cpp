@@ -8,6 +8,7 @@
 
 #include "core/requests/image_requests.hpp"
 #include "core/rules/image_reference.hpp"
+#include "core/rules/roles.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 
 namespace skep::api {
@@ -60,9 +61,11 @@ Result<std::optional<agent::RegistryAuth>> parse_registry_auth(const std::string
 }
 
 std::optional<agent::RemoteImage> resolve_stored_image(const store::View* store,
-                                                       const std::string& reference) {
+                                                       const std::string& reference,
+                                                       std::string_view stack) {
   const store::Row<model::Cluster> cluster = store ? store->cluster() : nullptr;
-  const auto* stored = cluster ? requests::find_stored_image(cluster->images, reference) : nullptr;
+  const auto* stored =
+      cluster ? requests::find_stored_image(cluster->images, reference, stack) : nullptr;
   if (!stored) return std::nullopt;
   agent::RemoteImage found{stored->digest, stored->media_type, stored->manifest_size, {}};
   for (const model::PlatformManifest& one : stored->platforms)
@@ -70,15 +73,21 @@ std::optional<agent::RemoteImage> resolve_stored_image(const store::View* store,
   return found;
 }
 
+std::string_view stack_for_images(const model::Principal& principal,
+                                  const model::ServiceSpec& spec) {
+  const bool is_root = principal.role == model::Role::admin && !model::host_access(spec).empty();
+  return is_root ? std::string_view() : spec.owner;
+}
+
 void pin_stored_image(const store::View& store, const model::TaskSpec* before,
-                      model::TaskSpec& task) {
+                      model::TaskSpec& task, std::string_view stack) {
   if (before && before->container.image == task.container.image) return;
   // Check whether the client sent the new image's platforms. A client that didn't look the image up
   // in a registry sends either no platforms or those of the old image.
   const bool has_platforms =
       !platforms_of(task).empty() && (!before || platforms_of(task) != platforms_of(*before));
   if (is_pinned(task) && has_platforms) return;
-  if (const auto stored = resolve_stored_image(&store, task.container.image))
+  if (const auto stored = resolve_stored_image(&store, task.container.image, stack))
     pin_image(task, *stored);
 }
 

@@ -23,15 +23,21 @@ namespace skep::api {
 Result<std::optional<agent::RegistryAuth>> parse_registry_auth(const std::string& header);
 
 // If the image `reference` was pushed to the managers instead of a registry, returns its digest and
-// platforms, as a registry would. `store` is the cluster state, or null on a worker.
+// platforms, as a registry would. `store` is the cluster state, or null on a worker. The images that
+// `stack` owns count too.
 std::optional<agent::RemoteImage> resolve_stored_image(const store::View* store,
-                                                       const std::string& reference);
+                                                       const std::string& reference,
+                                                       std::string_view stack = "");
+// The stack whose own images count for `spec`. None do if an administrator gives the service access to
+// the host, because whoever has uploaded them would become root. Points into `spec`.
+std::string_view stack_for_images(const model::Principal& principal,
+                                  const model::ServiceSpec& spec);
 
 // If `task` uses an image that the managers store, pins the task to that image's digest and
 // platforms. Does nothing if the old task template `before` (null for a new service) names the same
 // image. This needs no registry, so it is done even if the client skipped its own digest lookup.
 void pin_stored_image(const store::View& store, const model::TaskSpec* before,
-                      model::TaskSpec& task);
+                      model::TaskSpec& task, std::string_view stack);
 
 // Pins the task's image to the digest and platforms of `found`. If the task's image reference
 // already has a digest, only the platforms are set.

@@ -7,6 +7,7 @@
 #include <optional>
 
 #include <utility>
+#include "core/store/scoped_view.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/base/async/signal.hpp"
 #include "daemon/base/async/sleep.hpp"
@@ -93,8 +94,10 @@ asio::awaitable<LargeRead> LargeRead::begin(Context& context) {
 
 LargeRead::LargeRead(Context& context)
     : work_(context.reads.work_), permits_(context.reads.permits_) {
-  snapshot_ = need_store(context).map(
-      [&](auto) { return permits_->snapshot_of(*context.control.store()); });
+  snapshot_ = need_whole_store(context).map([&](auto) {
+    whole_ = permits_->snapshot_of(*context.control.store());
+    return context.scope ? store::scoped_view(whole_, context.scope) : whole_;
+  });
   ++permits_->taken;
 }
 

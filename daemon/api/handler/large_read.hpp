@@ -81,7 +81,10 @@ class LargeRead {
   ~LargeRead();
 
   // The store's snapshot, valid until run() or send() returns. Fails if this node isn't a manager.
+  // With a scope, it has only what that user sees.
   Result<const store::View*> store() const;
+  // The same, but as need_whole_store(). Requires: store() succeeds.
+  const store::View& whole_store() const { return *whole_; }
   // The snapshot, for a caller that keeps it longer. Requires: store() succeeds.
   std::shared_ptr<const store::View> shared_store() const { return *snapshot_; }
 
@@ -107,12 +110,13 @@ class LargeRead {
   asio::awaitable<bool> deliver(asio::awaitable<bool> write);
   // Releases the snapshot of the cluster state. Call this on a worker thread, because freeing the
   // objects of an old snapshot would block the event loop for too long.
-  void drop_snapshot() { snapshot_ = nullptr; }
+  void drop_snapshot() { snapshot_ = whole_ = nullptr; }
   void return_permit();
 
   async::BlockingWork& work_;
   std::shared_ptr<ReadPool::Permits> permits_;  // null once the permit is released
   Result<std::shared_ptr<const store::View>> snapshot_;
+  std::shared_ptr<const store::View> whole_;
   std::chrono::milliseconds stalled_{0};  // the total time spent waiting for the client
 };
 

@@ -24,7 +24,7 @@ struct Options {
   // The ranges for the subnets of user-defined bridges.
   std::vector<model::Cidr> bridge_pools = model::default_bridge_pools();
   std::function<model::WallTime()> now;  // the daemon clock; required
-  std::string listen;                    // the TLS listener's address; empty: no listener
+  std::string listen;                    // the setting api.listen; see tls_listener.hpp
   std::vector<std::string> names;        // more host names for that listener's certificate
   // A request that has begun is refused if nothing more arrives for this long.
   std::chrono::nanoseconds silence_max = std::chrono::seconds(30);

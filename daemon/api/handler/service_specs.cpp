@@ -16,6 +16,7 @@
 #include "core/rules/log_drivers.hpp"
 #include "core/rules/project_folders.hpp"
 #include "core/rules/roles.hpp"
+#include "core/rules/scopes.hpp"
 #include "core/rules/service_warnings.hpp"
 #include "core/scheduler/groups.hpp"
 #include "core/store/volume_records.hpp"
@@ -110,6 +111,27 @@ Status settle_schedule(model::ServiceSpec& spec) {
   return {};
 }
 
+// Refuses to give access to the node to a service that keeps an image which a lesser user has uploaded,
+// perhaps under a well-known name. A user with the grant `host` has that access anyway.
+Status refuse_raised_upload(const model::Cluster& cluster, const model::ServiceSpec& before,
+                            const model::ServiceSpec& spec) {
+  if (model::host_access(spec).empty() || !model::host_access(before).empty()) return {};
+  std::set<std::string> owners;
+  for (const model::StoredImage& image : cluster.images) {
+    if (spec.task.container.image.ends_with("@" + image.digest)) owners.insert(image.owner);
+  }
+  const auto is_trusted = [&](const model::User& user) {
+    return model::covers(user.scope, spec.owner) &&
+           model::is_granted(user.scope, model::kHostGrant);
+  };
+  if (owners.empty() || owners.contains("") || std::ranges::any_of(cluster.users, is_trusted))
+    return {};
+  return fail(ErrorKind::conflict,
+              "the service's image was uploaded without the role admin, so it can't get " +
+                  std::string(model::host_access(spec)) +
+                  "; deploy the stack as an administrator, with --build if it has one");
+}
+
 }  // namespace
 
 Status login_is_usable(const std::string& registry_auth) {
@@ -118,16 +140,19 @@ Status login_is_usable(const std::string& registry_auth) {
   return {};
 }
 
-std::string inherited_login(const model::TaskSpec& stored, const std::string& image) {
-  const auto registry_of = [](const std::string& name) {
-    return model::parse_image_reference(name).value_or(model::ImageReference()).registry;
-  };
+std::string inherited_login(const model::Principal& principal, const model::TaskSpec& stored,
+                            const std::string& image) {
+  const auto before =
+      model::parse_image_reference(stored.container.image).value_or(model::ImageReference());
+  const auto after = model::parse_image_reference(image).value_or(model::ImageReference());
+  // The login may be an administrator's, and good for the private images of other stacks.
+  if (principal.scope && before.repository != after.repository) return "";
   // If the stored credentials say which registry they are for, keep them even if the new image is
   // from a different registry. They can't leak, because nodes send them only to the registry that
   // they name.
   const std::optional<agent::RegistryAuth> login = agent::registry_auth(stored.registry_auth);
   if (login && !login->server_address.empty()) return stored.registry_auth;
-  return registry_of(stored.container.image) == registry_of(image) ? stored.registry_auth : "";
+  return before.registry == after.registry ? stored.registry_auth : "";
 }
 
 Status may_change_service(const model::Principal& principal, const store::View& store,
@@ -200,12 +225,14 @@ Status settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,
   const model::ClusterSpec& cluster = store.cluster()->spec;
   SKEP_TRY(agent::check_log_patterns("TaskTemplate.LogDriver", model::log_driver_of(spec.task)));
   SKEP_TRY(settle_schedule(spec));
+  if (before) spec.task.guarded_volumes = before->task.guarded_volumes;
   if (before) keep_template(before->task, spec);
   // Some fields of the task template grant access to the host and are derived from the service's
   // labels. Derive them again, because keep_template() may have put the old template back.
   SKEP_TRY(model::apply_host_labels(spec.labels, spec.task.container));
   spec.task.binds_host_paths = model::wants_host_paths(spec);
   spec.task.reads_api_only = model::wants_read_api(spec);
+  if (before) SKEP_TRY(refuse_raised_upload(*store.cluster(), *before, spec));
   // Copy the cluster's current default log driver into the spec only if the service gets new tasks
   // anyway. Otherwise, after the default has changed, even an update that changes nothing would
   // replace the service's tasks.

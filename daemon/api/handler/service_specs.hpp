@@ -20,8 +20,10 @@ Status login_is_usable(const std::string& registry_auth);
 
 // Returns the registry login for a service that is updated to `image` without a new login: normally
 // the one in `stored`. Returns "" if the image moves to another registry and the stored login
-// doesn't say which registry it is for, so that it isn't sent to the wrong one.
-std::string inherited_login(const model::TaskSpec& stored, const std::string& image);
+// doesn't say which registry it is for, so that it isn't sent to the wrong one. A scoped user keeps it
+// only for the same repository.
+std::string inherited_login(const model::Principal& principal, const model::TaskSpec& stored,
+                            const std::string& image);
 
 // Checks that the user's role allows changing `service`. The role required depends on the settings
 // in the service's current spec. Until the service's last update has succeeded, the previous spec

@@ -347,8 +347,8 @@ Answer send_task_logs(Context& context, const Request& request, Exchange& exchan
 }  // namespace
 
 const Routes kServiceLogRoutes = {
-    {"GET", "/services/{id}/logs", &send_service_logs, Role::read, Fresh::required},
-    {"GET", "/tasks/{id}/logs", &send_task_logs, Role::read, Fresh::required},
+    {"GET", "/services/{id}/logs", &send_service_logs, kStackRead, Fresh::required},
+    {"GET", "/tasks/{id}/logs", &send_task_logs, kStackRead, Fresh::required},
 };
 
 }  // namespace skep::api

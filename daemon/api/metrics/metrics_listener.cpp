@@ -4,6 +4,7 @@
 #include "daemon/api/metrics/metrics_listener.hpp"
 
 #include "daemon/api/http/stream.hpp"
+#include "daemon/base/async/spawn.hpp"
 
 namespace skep::api {
 namespace {
@@ -14,28 +15,41 @@ constexpr transport::SlotLimits kScraperSlots{32, 8, 2, std::chrono::millisecond
 
 }  // namespace
 
-MetricsListener::MetricsListener(asio::io_context& loop, ApiServer& server)
-    : server_(server),
+MetricsListener::MetricsListener(asio::io_context& loop, manager::Control& control,
+                                 ApiServer& server)
+    : loop_(loop),
+      control_(control),
+      server_(server),
       slots_(kScraperSlots),
       port_(loop, std::bind_front(&MetricsListener::serve, this)) {}
 
 Status MetricsListener::start(const std::string& address) {
-  if (address.empty()) return {};
+  const auto wanted = [this]() -> std::optional<asio::ip::tcp::endpoint> {
+    const uint16_t port = stopped_ ? 0 : control_.membership().metrics_port;
+    if (port != 0) return asio::ip::tcp::endpoint(asio::ip::address_v4::any(), port);
+    for (Stream* stream : serving_) stream->close();  // a scraper keeps its connection
+    return std::nullopt;
+  };
+  if (address.empty())
+    async::spawn(loop_.get_executor(),
+                 port_.follow("--metrics-port", wanted, control_.cluster_changes(),
+                              server_.port_error("metrics")));
+  if (address.empty() || address == kPortOff) return {};
   SKEP_TRY_ASSIGN(const auto endpoint,
                   parse_listen_address("metrics.listen", address, kMetricsPort));
   return port_.open("metrics.listen", endpoint);
 }
 
 asio::awaitable<void> MetricsListener::serve(asio::ip::tcp::socket socket, std::string source) {
-  if (serving_ >= 2 * kScraperSlots.total) co_return;
+  if (serving_.size() >= 2 * kScraperSlots.total) co_return;
   std::unique_ptr<Stream> stream = Stream::over(std::move(socket));
   const auto slot =
       slots_.acquire(source, base::mono_time(), [own = stream.get()] { own->close(); });
   if (!slot) co_return;
   model::Principal principal{"metrics:" + source, Role::read};
-  ++serving_;
+  const auto served = serving_.insert(stream.get()).first;
   co_await server_.serve(std::move(stream), std::move(principal), routes_);
-  --serving_;
+  serving_.erase(served);
   slots_.release(*slot);
 }
 

@@ -15,20 +15,27 @@ namespace skep::api {
 
 class MetricsListener {
  public:
-  // Borrows `server`.
-  MetricsListener(asio::io_context& loop, ApiServer& server);
+  // Borrows `control` and `server`.
+  MetricsListener(asio::io_context& loop, manager::Control& control, ApiServer& server);
 
-  // Starts listening, unless `address` is empty. Errors: invalid, unavailable (it can't listen).
+  // Listens at `address`, the node's setting. If that is empty, listens on the cluster's port while it
+  // has one. Errors: invalid, unavailable (it can't listen at `address`).
   Status start(const std::string& address);
-  void stop() { port_.close(); }
+  void stop() {
+    stopped_ = true;
+    port_.close();
+  }
 
  private:
   asio::awaitable<void> serve(asio::ip::tcp::socket socket, std::string source);
 
+  asio::io_context& loop_;
+  manager::Control& control_;
   ApiServer& server_;
+  bool stopped_ = false;
   const Dispatcher routes_{kMetricsRoutes};
   transport::ConnectionSlots slots_;
-  size_t serving_ = 0;  // includes evicted connections whose scrape still runs
+  std::set<Stream*> serving_;  // includes evicted connections whose scrape still runs
   TcpListener port_;
 };
 

@@ -27,8 +27,8 @@ asio::awaitable<Status> record_usage_once(Context& context) {
     }
     return Status();
   };
-  if (!containers.empty()) SKEP_CO_TRY(co_await context.kernel_reads.run(read));
-  context.records.usage.record(readings, base::mono_now());
+  if (!containers.empty()) SKEP_CO_TRY(co_await context.shared.kernel_reads.run(read));
+  context.shared.records.usage.record(readings, base::mono_now());
   co_return Status();
 }
 
@@ -49,7 +49,7 @@ asio::awaitable<void> record_loop_lag(Context& context) {
     const std::chrono::nanoseconds pause = base::until_next(kLagPeriod);
     const base::MonoTime due = base::mono_time() + pause;
     co_await async::sleep_for(pause);
-    context.records.loop_lag.add(base::mono_time() - due);
+    context.shared.records.loop_lag.add(base::mono_time() - due);
   }
 }
 

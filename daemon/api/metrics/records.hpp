@@ -26,7 +26,7 @@ struct Records {
   async::NameLocks scrapes;
 };
 
-// These sample the tasks' usage and the event loop's lag into `context.records` until cancelled.
+// These sample the tasks' usage and the event loop's lag into `context.shared.records` until cancelled.
 boost::asio::awaitable<void> record_usage(Context& context);
 boost::asio::awaitable<void> record_loop_lag(Context& context);
 

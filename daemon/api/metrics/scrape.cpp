@@ -21,16 +21,17 @@ constexpr int kBalancerRest = 50;
 
 asio::awaitable<void> refresh_traffic(Context& context) {
   const base::MonoTime began = base::mono_time();
-  if (began < context.records.traffic_due) co_return;
+  if (began < context.shared.records.traffic_due) co_return;
   auto traffic = co_await async::within(kBalancerWaitMax, context.control.traffic());
-  context.records.traffic = std::move(traffic).value_or(netcheck::Traffic());
-  context.records.traffic_due = began + kBalancerRest * (base::mono_time() - began);
+  context.shared.records.traffic = std::move(traffic).value_or(netcheck::Traffic());
+  context.shared.records.traffic_due = began + kBalancerRest * (base::mono_time() - began);
 }
 
 NodeReadings read_node(Context& context, Disks disks) {
-  return {context.options.version,   context.control.membership(), context.control.metrics(),
-          context.records.loop_lag,  context.records.traffic,      std::move(disks),
-          context.containers.list(), read_drivers(context)};
+  return {context.options.version,        context.control.membership(),
+          context.control.metrics(),      context.shared.records.loop_lag,
+          context.shared.records.traffic, std::move(disks),
+          context.containers.list(),      read_drivers(context)};
 }
 
 Answer expose(LargeRead& read, std::function<void(Exposition&)> fill) {
@@ -47,7 +48,7 @@ Answer expose(LargeRead& read, std::function<void(Exposition&)> fill) {
 }
 
 Answer scrape_node(Context& context, const Request&, Exchange&) {
-  const async::NameLocks::Guard alone = co_await context.records.scrapes.hold("node");
+  const async::NameLocks::Guard alone = co_await context.shared.records.scrapes.hold("node");
   co_await refresh_traffic(context);
   Disks disks = co_await measure_disks(context);
   LargeRead read = co_await LargeRead::begin(context);
@@ -62,7 +63,7 @@ Answer scrape_node(Context& context, const Request&, Exchange&) {
 }
 
 Answer scrape_containers(Context& context, const Request&, Exchange&) {
-  const async::NameLocks::Guard alone = co_await context.records.scrapes.hold("containers");
+  const async::NameLocks::Guard alone = co_await context.shared.records.scrapes.hold("containers");
   LargeRead read = co_await LargeRead::begin(context);
   const ContainerRows containers = context.containers.list();
   const model::WallTime now = context.options.now();
@@ -99,7 +100,7 @@ asio::awaitable<Disks> measure_disks(Context& context) {
     data = std::filesystem::space(folder);
     return Status();
   };
-  if (co_await context.kernel_reads.run(measure)) {
+  if (co_await context.shared.kernel_reads.run(measure)) {
     disks["data"] = {static_cast<int64_t>(data.capacity - data.free),
                      static_cast<int64_t>(data.available)};
   }

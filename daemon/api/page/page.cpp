@@ -8,6 +8,7 @@
 #include <boost/asio/redirect_error.hpp>
 #include <boost/asio/use_awaitable.hpp>
 
+#include "core/rules/scopes.hpp"
 #include "daemon/api/docker_json/same_word.hpp"
 #include "daemon/api/server/server.hpp"
 #include "daemon/base/async/sleep.hpp"
@@ -263,14 +264,28 @@ Result<const Route*> Page::admit(Client& client, Request& request, std::string_v
   const bool leaves = target == kPageLogoutPath;
   if (!leaves) SKEP_TRY(check_login(pass.login));
   SKEP_TRY(assign(client, leaves ? nullptr : &pass.login));
+  if (const auto scope = scope_of(pass.login)) client.scope = *scope;
   return open ? open : admit_as(pass.login, request, target);
 }
 
 Result<const Route*> Page::admit_as(const Login& login, Request& request,
                                     std::string_view target) const {
   request.principal = login.principal;
+  request.principal.scope = scope_of(login);
   request.login = login.id;
   return api_.admit(request, target);
+}
+
+std::shared_ptr<const model::UserScope> Page::scope_of(const Login& login) const {
+  const store::Row<model::Cluster> cluster =
+      control_.store() ? control_.store()->cluster() : nullptr;
+  for (const auto& named : login.users) {
+    if (!cluster || std::ranges::count(cluster->users, named.first, &model::User::name) == 0)
+      return std::make_shared<const model::UserScope>();
+    const auto user = std::ranges::find(cluster->users, named.first, &model::User::name);
+    if (const auto scope = model::principal_of(*user).scope) return scope;
+  }
+  return nullptr;
 }
 
 Status Page::check_site(const Request& request) const {
@@ -322,7 +337,8 @@ void Page::close_unwanted() {
     const Login* login = logins_.login(client.login, options_.now());
     const bool wanted = client.login.empty() ? base::mono_time() - client.since < kPageStrangerMax
                                              : login && check_login(*login);
-    if (!wanted || !is_on()) client.stream.close();
+    const auto scope = login ? scope_of(*login) : nullptr;
+    if (!wanted || !is_on() || (scope && *scope != client.scope)) client.stream.close();
   }
 }
 

@@ -71,6 +71,8 @@ class Page {
   // Checks that `login` is still valid. Errors: unauthenticated if its user was removed, or this
   // node has left its cluster; unavailable if this node can't tell, as on a worker.
   Status check_login(const Login& login) const;
+  // The present scope of the login's user; null if that has none. A user who is gone has an empty one.
+  std::shared_ptr<const model::UserScope> scope_of(const Login& login) const;
   // Finds the API route for `request`, and checks that the user of `login` may call it.
   Result<const Route*> admit_as(const Login& login, Request& request,
                                 std::string_view target) const;
@@ -83,6 +85,7 @@ class Page {
     std::string login;  // the login's id; empty if the client isn't logged in
     base::MonoTime since;
     std::optional<transport::ConnectionSlots::Id> slot;
+    model::UserScope scope{};  // of its last request
   };
 
   asio::awaitable<Status> restore();

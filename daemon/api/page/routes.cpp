@@ -72,7 +72,7 @@ Result<Login> login_for_link(const Context& context, const Request& request) {
   if (!request.login.empty() || request.forwarded) {
     return fail(ErrorKind::denied, "a link can't be made from the page or through another node");
   }
-  SKEP_TRY_ASSIGN(const store::View* store, need_store(context));
+  SKEP_TRY_ASSIGN(const store::View* store, need_whole_store(context));
   const model::Principal& maker = request.principal;
   Login login{.principal = maker, .node = context.control.membership().node.str()};
   if (maker.name.starts_with("user:")) {
@@ -110,7 +110,10 @@ Answer create_link(Context& context, const Request& request, Exchange&) {
   }
   Pass pass{PassKind::code};
   SKEP_CO_TRY_ASSIGN(pass.login, login_for_link(context, request));
-  if (!page.is_on()) SKEP_CO_TRY(model::admin_only(request.principal, "turning the page on"));
+  if (!page.is_on() && request.principal.role != Role::admin)
+    co_return fail(
+        ErrorKind::denied,
+        "turning the page on needs the role admin; ask an administrator to run `skep ui` once");
   SKEP_CO_TRY(co_await page.turn_on());
   SKEP_CO_TRY_ASSIGN(const std::string code, page.logins().issue(pass, context.options.now()));
   nlohmann::json answer;
@@ -170,6 +173,7 @@ Answer log_in_to_page(Context& context, const Request& request, Exchange&) {
   audit(Request{who}, "logs in to the page as " + role + " from " + request.principal.name);
   answer["User"] = who.name;
   answer["Role"] = role;
+  if (const auto scope = context.page.scope_of(pass.login)) answer["Stacks"] = scope->stacks;
   co_return Response::json(json_text(answer));
 }
 
@@ -269,11 +273,11 @@ Answer run_ticket(Context& context, const Request& upgrade, Exchange& connection
 }  // namespace
 
 const Routes kPageRoutes = {
-    {"POST", "/skep/v1/ui/links", &create_link, Role::read},
-    {"POST", "/skep/v1/ui/connections", &connect_to_page, Role::read},
+    {"POST", "/skep/v1/ui/links", &create_link, kStackRead},
+    {"POST", "/skep/v1/ui/connections", &connect_to_page, kStackRead},
     {"DELETE", "/skep/v1/ui", &turn_page_off, Role::admin},
-    {"POST", kPageLogoutPath, &log_out_of_page, Role::read},
-    {"POST", "/skep/v1/ui/tickets", &create_ticket, Role::read, Fresh::no, kPassRequestBytesMax},
+    {"POST", kPageLogoutPath, &log_out_of_page, kStackRead},
+    {"POST", "/skep/v1/ui/tickets", &create_ticket, kStackRead, Fresh::no, kPassRequestBytesMax},
 };
 
 const Routes kOpenPageRoutes = {

@@ -10,8 +10,12 @@
 #include "core/base/text.hpp"
 #include "core/model/stack.hpp"
 #include "core/rules/image_reference.hpp"
+#include "core/rules/local_volumes.hpp"
+#include "core/rules/mounts.hpp"
+#include "core/store/volume_records.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/api/docker_json/same_word.hpp"
+#include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/handler/lookup.hpp"
 #include "daemon/api/remote/node_client.hpp"
 #include "daemon/api/views/task_views.hpp"
@@ -237,6 +241,85 @@ asio::awaitable<Status> check_no_task_has_name(Context& context, const store::Vi
                      " for the standalone container, or rename it to reach the task");
 }
 
+// Where a request goes, and how the answer is checked.
+struct NodeRoute {
+  model::NodeId node;
+  std::string path;
+  BodyCheck check{};
+};
+
+NodeRoute route_to_task(const Route& route, const Request& request, const model::Task& task) {
+  NodeRoute to{task.node, with_container_id(request.path, agent::container_id_of(task.id))};
+  if (route.pattern.ends_with("/json"))
+    to.check = std::bind_front(&check_answered_names, task, AnswerAbout::container);
+  if (route.pattern.ends_with("/exec"))
+    to.check = std::bind_front(&check_answered_names, task, AnswerAbout::exec);
+  return to;
+}
+
+// Returns the node's answer to GET /exec/ID/json, as with_confirmed_ids() has it.
+asio::awaitable<Result<std::string>> inspect_exec_on_node(Context& context,
+                                                          const Request& request) {
+  const std::string& id = request.parameter("id");
+  if (!model::is_alphanumeric(id)) co_return fail(ErrorKind::not_found, "No such exec instance");
+  SKEP_CO_TRY_ASSIGN(const std::string body,
+                     co_await fetch_from_node(context, request, agent::node_of_exec(id), "GET",
+                                              "/exec/" + id + "/json", kInspectBytesMax));
+  SKEP_CO_TRY_ASSIGN(const store::View* rows, need_store(context));
+  co_return with_confirmed_ids(*rows, id, body);
+}
+
+// GET /volumes for a scoped user. It comes from the records, and so also works while the node is down.
+Result<Response> list_own_volumes(const store::View& rows, const Request& request,
+                                  model::NodeId node) {
+  if (const std::string_view filters = request.query_value("filters");
+      !filters.empty() && filters != "{}")
+    return fail(ErrorKind::invalid, "a user of some stacks can't filter volumes; list them all");
+  nlohmann::json list = nlohmann::json::array();
+  for (const store::Row<model::VolumeRecord>& record : store::records_on(rows, node)) {
+    if (record->state != model::VolumeRecord::State::confirmed) continue;
+    nlohmann::json& row = list.emplace_back();
+    row["Name"] = record->name;
+    row["Driver"] = model::volume_driver_name(record->driver ? record->driver->name : "");
+    row["Scope"] = "local";
+    row["Labels"][model::kStackLabel] = record->owner;
+  }
+  return Response::json(json_text(nlohmann::json{{"Volumes", list}}));
+}
+
+// Serves a route with Permission::Scoped::on_node for a scoped user. Only the managers' records say
+// whose container or volume it is, so the node gets the request even if it is this one.
+Answer forward_in_scope(const Route& route, Context& context, const Request& request,
+                        Exchange& exchange) {
+  SKEP_CO_TRY_ASSIGN(const store::View* rows, need_store(context));
+  NodeRoute to{context.control.membership().node, request.path};
+  if (route.pattern.starts_with("/containers/{id}")) {
+    const std::string& reference = request.parameter("id");
+    SKEP_CO_TRY_ASSIGN(
+        const store::Row<model::Task> task,
+        co_await locate_container(context, reference, by_service(*rows, route, request)));
+    if (!task) co_return fail(ErrorKind::not_found, "No such container: " + reference);
+    to = route_to_task(route, request, *task);
+  } else if (route.pattern.starts_with("/exec/{id}")) {
+    const Result<std::string> exec = co_await inspect_exec_on_node(context, request);
+    if (!exec && exec.error().kind != ErrorKind::not_found) co_return fail(exec.error());
+    if (!exec || parse_json(*exec).value("ContainerID", "").empty())
+      co_return fail(ErrorKind::not_found, "No such exec instance: " + request.parameter("id"));
+    if (route.pattern.ends_with("/json")) co_return Response::json(*exec);
+    to.node = agent::node_of_exec(request.parameter("id"));
+  } else {
+    if (!request.node.empty()) {
+      SKEP_CO_TRY_ASSIGN(const store::Row<model::Node> named, find_node(*rows, request.node));
+      to.node = named->id;
+    }
+    if (route.pattern == "/volumes") co_return list_own_volumes(*rows, request, to.node);
+    const auto record = rows->get(model::record_id(to.node, request.parameter("name")));
+    if (!record || record->state != model::VolumeRecord::State::confirmed)
+      co_return fail(ErrorKind::not_found, "no such volume: " + request.parameter("name"));
+  }
+  co_return co_await relay_to_node(context, request, to.node, to.path, exchange, to.check);
+}
+
 // A node that leaves ends the tunnel through which its answer would come. It tells the leader first.
 asio::awaitable<bool> has_left(Context& context, model::NodeId id) {
   const Status fresh = co_await context.control.fresh();
@@ -282,9 +365,13 @@ asio::awaitable<Result<std::optional<Response>>> forward_request(const Route& ro
                                                                  const Request& request,
                                                                  Exchange& exchange) {
   std::optional<Response> answer;
-  model::NodeId node;
-  BodyCheck check;
-  std::string path = request.path;
+  if (context.scope) {
+    if (route.needs.scoped != Permission::Scoped::on_node) co_return answer;
+    SKEP_CO_TRY_ASSIGN(answer, co_await forward_in_scope(route, context, request, exchange));
+    co_return answer;
+  }
+  NodeRoute to{model::NodeId(), request.path};
+  auto& node = to.node;
   const store::View* rows = context.control.store();
   if (!request.node.empty()) {
     SKEP_CO_TRY(need_store(context));
@@ -294,12 +381,7 @@ asio::awaitable<Result<std::optional<Response>>> forward_request(const Route& ro
     node = agent::node_of_exec(request.parameter("id"));
     if (!rows->node(node) || node == context.control.membership().node) co_return answer;
     if (route.pattern.ends_with("/json")) {
-      SKEP_CO_TRY_ASSIGN(
-          const std::string body,
-          co_await fetch_from_node(context, request, node, "GET", path, kInspectBytesMax));
-      SKEP_CO_TRY_ASSIGN(rows, need_store(context));
-      SKEP_CO_TRY_ASSIGN(std::string confirmed,
-                         with_confirmed_ids(*rows, request.parameter("id"), body));
+      SKEP_CO_TRY_ASSIGN(std::string confirmed, co_await inspect_exec_on_node(context, request));
       co_return std::optional(Response::json(std::move(confirmed)));
     }
   } else if (rows && route.pattern.starts_with("/containers/{id}")) {
@@ -321,23 +403,20 @@ asio::awaitable<Result<std::optional<Response>>> forward_request(const Route& ro
         const store::Row<model::Task> task,
         co_await locate_container(context, reference, by_service(*rows, route, request)));
     if (!task) co_return answer;
-    const std::string id = agent::container_id_of(task->id);
-    node = task->node;
+    to = route_to_task(route, request, *task);
     // The task is on this node but has no container. Forwarding to ourselves would loop forever.
-    if (node == context.control.membership().node && !context.containers.find(id)) co_return answer;
-    path = with_container_id(path, id);
+    if (node == context.control.membership().node &&
+        !context.containers.find(agent::container_id_of(task->id)))
+      co_return answer;
     if (route.pattern.ends_with("/json") && task->id.str().starts_with(reference)) {
-      SKEP_CO_TRY_ASSIGN(answer, co_await inspect_with_task(context, request, task, path));
+      SKEP_CO_TRY_ASSIGN(answer, co_await inspect_with_task(context, request, task, to.path));
       co_return answer;
     }
-    if (route.pattern.ends_with("/json"))
-      check = std::bind_front(&check_answered_names, *task, AnswerAbout::container);
-    if (route.pattern.ends_with("/exec"))
-      check = std::bind_front(&check_answered_names, *task, AnswerAbout::exec);
   } else {
     co_return answer;
   }
-  Result<Response> relayed = co_await relay_to_node(context, request, node, path, exchange, check);
+  Result<Response> relayed =
+      co_await relay_to_node(context, request, node, to.path, exchange, to.check);
   if (!relayed && route.pattern == "/swarm/leave") {
     if (co_await has_left(context, node)) relayed = Response::empty(200);
   }

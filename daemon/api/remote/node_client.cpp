@@ -21,6 +21,7 @@
 
 #include "core/base/printable.hpp"
 #include "core/model/limits.hpp"
+#include "core/rules/scopes.hpp"
 #include "daemon/api/http/http.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "sdk/os/json.hpp"
@@ -110,8 +111,13 @@ asio::awaitable<Status> TunnelReply::send(Context& context, const Request& asker
                                           model::NodeId node, std::string_view method,
                                           std::string_view target, std::string_view fields,
                                           std::string_view body, Exchange* source) {
-  Result<transport::OwnedTunnel> opened =
-      co_await context.control.open_tunnel(node, asker.principal);
+  // A node knows no scopes. It would refuse what the grant of host access allows, unless it took the
+  // user for an administrator. This manager has checked that the request stays inside the scope.
+  model::Principal principal = asker.principal;
+  if (const auto scope = std::exchange(principal.scope, nullptr);
+      scope && principal.role == Role::deploy && model::is_granted(*scope, model::kHostGrant))
+    principal.role = Role::admin;
+  Result<transport::OwnedTunnel> opened = co_await context.control.open_tunnel(node, principal);
   if (!opened) co_return fail(opened.error().kind, error_prefix_ + opened.error().message);
   tunnel_ = std::move(*opened);
   tunnel_->widen(window_bytes_);

@@ -150,7 +150,7 @@ bool waits_for_leader(const Route& route, const manager::Control& control) {
 // may run for milliseconds before it first suspends.
 asio::awaitable<void> wait_for_role_lock(Context& context, Role role) {
   const std::string name(model::role_name(role));
-  const async::NameLocks::Guard lock = co_await context.role_locks.hold(name);
+  const async::NameLocks::Guard lock = co_await context.shared.role_locks.hold(name);
   co_await async::yield_to_sockets();
 }
 
@@ -297,6 +297,7 @@ Dispatcher::Dispatcher() {
                                kPlacementGroupRoutes,
                                kRolloutRoutes,
                                kStackRoutes,
+                               kStackVolumeRoutes,
                                kComposeRoutes,
                                kVolumeRecordRoutes};
   for (const DaemonFeature* feature : daemon_features()) {
@@ -305,7 +306,6 @@ Dispatcher::Dispatcher() {
   lists.push_back(kAbsentRoutes);
   for (const Routes routes : lists) {
     for (const Route& route : routes) {
-      SKEP_ASSERT(route.needs >= Role::read, "every route names the role that it needs");
       patterns_.push_back({split(route.pattern), route});
     }
   }
@@ -348,11 +348,20 @@ Result<const Route*> Dispatcher::admit(Request& request, std::string_view target
   const Pattern* pattern = match(bodiless ? "GET" : request.method, segments, request);
   if (!pattern) return fail(ErrorKind::not_found, "page not found");
   const Route& route = pattern->route;
-  if (request.principal.role < route.needs) {
+  if (request.principal.role < route.needs.role) {
     return fail(ErrorKind::denied,
                 fmt::format("{} {} needs the role {}, but {} has the role {}", route.method,
-                            route.pattern, model::role_name(route.needs), request.principal.name,
-                            model::role_name(request.principal.role)));
+                            route.pattern, model::role_name(route.needs.role),
+                            request.principal.name, model::role_name(request.principal.role)));
+  }
+  const bool is_open = request.node.empty() ? route.needs.scoped != Permission::Scoped::no
+                                            : route.needs.scoped == Permission::Scoped::on_node;
+  if (request.principal.scope && !is_open) {
+    return fail(ErrorKind::denied,
+                fmt::format("{} {} needs the role {} for the whole cluster, but {} is limited to "
+                            "some stacks; use `skep stack`, or ask an administrator",
+                            route.method, route.pattern, model::role_name(route.needs.role),
+                            request.principal.name));
   }
   return &route;
 }
@@ -365,10 +374,12 @@ std::vector<Route> Dispatcher::routes() const {
 
 asio::awaitable<Response> run_handler(const Route& route, Context& context, const Request& request,
                                       Exchange& exchange) {
-  Response response = co_await response_of(route, context, request, exchange);
+  std::optional<Context> scoped;
+  if (request.principal.scope) scoped.emplace(context).scope = request.principal.scope;
+  Response response = co_await response_of(route, scoped ? *scoped : context, request, exchange);
   const Status recorded = co_await record_request(route, context, request, response);
   if (!recorded) response = error_response(recorded.error());
-  if (route.method == "GET" || (route.needs == Role::read && response.audited.empty()))
+  if (route.method == "GET" || (route.needs.role == Role::read && response.audited.empty()))
     co_return response;
   audit(request, audit_text(request, response));
   // Don't publish an audit event for a forwarded request, because the manager that forwarded it

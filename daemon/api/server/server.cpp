@@ -102,9 +102,10 @@ struct ApiServer::Impl {
         events(io, control, node.events, options.now),
         reads(io.get_executor()),
         page(io, control, options, dispatcher),
+        shared(io),
         context{io,          control, node.containers, node.images, node.volumes,    node.networks,
                 drivers,     events,  reads,           options,     node.standalone, node.access,
-                node.copies, page} {}
+                node.copies, page,    shared} {}
 
   struct Listener {
     Protocol::acceptor acceptor;
@@ -124,6 +125,7 @@ struct ApiServer::Impl {
   Dispatcher dispatcher;
   TunnelRouter tunnel_router{dispatcher};
   Page page;
+  SharedState shared;
   Context context;
   std::list<Listener> listeners;
   std::unordered_set<Connection*> connections;
@@ -212,6 +214,10 @@ asio::awaitable<void> ApiServer::serve(std::unique_ptr<Stream> stream, model::Pr
 asio::awaitable<void> ApiServer::serve(std::unique_ptr<Stream> stream, model::Principal principal,
                                        const Router& router) {
   return impl_->serve(std::move(stream), std::move(principal), router);
+}
+
+std::string& ApiServer::port_error(const std::string& setting) {
+  return impl_->shared.port_errors[setting];
 }
 
 asio::awaitable<Status> ApiServer::start_page(const base::UiSection& settings) {

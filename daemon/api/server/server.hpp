@@ -49,6 +49,8 @@ class ApiServer {
   // Like the overload above, with the routes of `router`, which must live until this returns.
   asio::awaitable<void> serve(std::unique_ptr<Stream> stream, model::Principal principal,
                               const Router& router);
+  // Where a listener says why its port isn't open, for `skep status`. Lives as long as the server.
+  std::string& port_error(const std::string& setting);
   // Starts the web page's server (page/page.hpp). Call it before serving anything else.
   asio::awaitable<Status> start_page(const base::UiSection& settings);
   // Stops accepting, and closes all connections. Idempotent. Call it on the event loop's thread.

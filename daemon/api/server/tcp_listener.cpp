@@ -10,6 +10,7 @@
 
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/async/spawn.hpp"
+#include "daemon/base/log.hpp"
 #include "daemon/transport/address.hpp"
 
 namespace skep::api {
@@ -28,6 +29,20 @@ bool keep_alive(asio::ip::tcp::socket& socket) {
          set(IPPROTO_TCP, TCP_KEEPCNT, 3);
 }
 
+Status listen_at(asio::ip::tcp::acceptor& acceptor, const char* key,
+                 const asio::ip::tcp::endpoint& endpoint) {
+  error_code error, ignored;
+  acceptor.open(endpoint.protocol(), error);
+  if (!error) acceptor.set_option(asio::socket_base::reuse_address(true), error);
+  if (!error) acceptor.bind(endpoint, error);
+  if (!error) acceptor.listen(asio::socket_base::max_listen_connections, error);
+  if (!error) return {};
+  acceptor.close(ignored);
+  const transport::HostPort address{endpoint.address().to_string(), endpoint.port()};
+  return fail(ErrorKind::unavailable,
+              fmt::format("{}: can't listen on {}: {}", key, address.str(), error.message()));
+}
+
 }  // namespace
 
 Result<asio::ip::tcp::endpoint> parse_listen_address(const char* key, const std::string& text,
@@ -40,20 +55,30 @@ Result<asio::ip::tcp::endpoint> parse_listen_address(const char* key, const std:
                                               text, default_port));
 }
 
+Status can_listen(asio::io_context& loop, const char* key,
+                  const asio::ip::tcp::endpoint& endpoint) {
+  asio::ip::tcp::acceptor trial(loop);
+  return listen_at(trial, key, endpoint);
+}
+
 Status TcpListener::open(const char* key, const asio::ip::tcp::endpoint& endpoint) {
-  error_code error;
-  acceptor_.open(endpoint.protocol(), error);
-  if (!error) acceptor_.set_option(asio::socket_base::reuse_address(true), error);
-  if (!error) acceptor_.bind(endpoint, error);
-  if (!error) acceptor_.listen(asio::socket_base::max_listen_connections, error);
-  if (error) {
-    close();
-    const transport::HostPort address{endpoint.address().to_string(), endpoint.port()};
-    return fail(ErrorKind::unavailable,
-                fmt::format("{}: can't listen on {}: {}", key, address.str(), error.message()));
-  }
+  SKEP_TRY(listen_at(acceptor_, key, endpoint));
+  endpoint_ = endpoint;
   async::spawn(acceptor_.get_executor(), accept());
   return {};
+}
+
+asio::awaitable<void> TcpListener::follow(const char* key, Wanted wanted, async::Signal& changes,
+                                          std::string& error) {
+  constexpr std::chrono::seconds kRetryPeriod{5};  // also finds that the node has left its cluster
+  while (true) {
+    const std::optional<asio::ip::tcp::endpoint> endpoint = wanted();
+    if (endpoint != endpoint_) close();
+    const Status opened = endpoint && !is_open() ? open(key, *endpoint) : Status();
+    const std::string last = std::exchange(error, opened ? "" : opened.error().message);
+    if (!opened && error != last) base::log_warning("api", error);
+    co_await (endpoint ? changes.changed_within(kRetryPeriod) : changes.changed());
+  }
 }
 
 void TcpListener::close() {

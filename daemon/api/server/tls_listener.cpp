@@ -10,6 +10,8 @@
 #include <boost/asio/redirect_error.hpp>
 #include <boost/asio/use_awaitable.hpp>
 
+#include "core/base/text.hpp"
+#include "core/rules/scopes.hpp"
 #include "daemon/api/server/routing.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/async/spawn.hpp"
@@ -49,19 +51,20 @@ asio::awaitable<void> turn_away(Stream& stream, Error error) {
   if (co_await stream.write(text)) co_await stream.linger();
 }
 
-Result<asio::ip::tcp::endpoint> listen_endpoint(const Options& options) {
-  return parse_listen_address("api.listen", options.listen, kTlsPort);
-}
-
 }  // namespace
+
+Result<asio::ip::tcp::endpoint> user_endpoint(const Options& options) {
+  if (options.listen == kPortOff)
+    return fail(
+        ErrorKind::precondition,
+        "this manager has `listen = \"off\"` under [api] in its skepd.toml; use another one");
+  return parse_listen_address("api.listen", options.listen.empty() ? "0.0.0.0" : options.listen,
+                              kTlsPort);
+}
 
 Result<std::vector<transport::HostPort>> listener_addresses(const Options& options,
                                                             const manager::Control& control) {
-  if (options.listen.empty()) {
-    return fail(ErrorKind::precondition,
-                "this manager has no TCP listener: set `listen` under [api] in its skepd.toml");
-  }
-  SKEP_TRY_ASSIGN(const asio::ip::tcp::endpoint endpoint, listen_endpoint(options));
+  SKEP_TRY_ASSIGN(const asio::ip::tcp::endpoint endpoint, user_endpoint(options));
   std::vector<std::string> hosts = options.names;
   if (!endpoint.address().is_unspecified()) hosts.push_back(endpoint.address().to_string());
   hosts.insert(hosts.end(),
@@ -85,15 +88,26 @@ TlsListener::TlsListener(asio::io_context& loop, manager::Control& control, ApiS
       log_([](std::string_view line) { base::log_info("api", line); }) {}
 
 Status TlsListener::start() {
-  if (options_.listen.empty()) return {};
-  SKEP_TRY_ASSIGN(const asio::ip::tcp::endpoint endpoint, listen_endpoint(options_));
-  SKEP_TRY(acceptor_.open("api.listen", endpoint));
+  if (options_.listen == kPortOff) return {};
+  SKEP_TRY_ASSIGN(const asio::ip::tcp::endpoint endpoint, user_endpoint(options_));
+  const auto wanted = [this, endpoint] {
+    const store::Row<model::Cluster> row = stopped_ ? nullptr : cluster();
+    return row && !row->users.empty() ? std::optional(endpoint) : std::nullopt;
+  };
+  if (options_.listen.empty()) {
+    async::spawn(loop_.get_executor(),
+                 acceptor_.follow("api.listen", wanted, control_.cluster_changes(),
+                                  server_.port_error("api")));
+  } else {
+    SKEP_TRY(acceptor_.open("api.listen", endpoint));
+  }
   async::spawn(loop_.get_executor(), keep_up());
   async::spawn(loop_.get_executor(), close_unwanted());
   return {};
 }
 
 void TlsListener::stop() {
+  stopped_ = true;
   acceptor_.close();
   for (const auto& client : clients_) client.first->close();
 }
@@ -112,11 +126,12 @@ Result<transport::TlsContext> TlsListener::tls_context() {
     return fail(ErrorKind::precondition, "the cluster has no users; add one with `skep user add`");
   SKEP_TRY_ASSIGN(const auto addresses, listener_addresses(options_, control_));
   std::vector<std::string> hosts;
-  std::string wanted = row->user_root_pem;
-  for (const transport::HostPort& address : addresses) {
-    hosts.push_back(address.host);
-    wanted += " " + address.host;
+  for (const transport::HostPort& address : addresses) hosts.push_back(address.host);
+  for (const model::User& user : row->users) {
+    if (!user.address.empty() && std::ranges::count(hosts, user.address) == 0)
+      hosts.push_back(user.address);
   }
+  std::string wanted = row->user_root_pem + model::join(hosts, " ");
   if (wanted == context_made_for_) return context_;
   const pki::KeyAndCertificate root{row->user_root_key_pem, row->user_root_pem};
   SKEP_TRY_ASSIGN(const pki::KeyAndCertificate own,
@@ -160,8 +175,8 @@ asio::awaitable<void> TlsListener::serve(asio::ip::tcp::socket socket, std::stri
   strangers_.release(*as_stranger);
   if (user) {
     clients_[key].certificate_digest = user->certificate_digest;
-    model::Principal principal{"user:" + user->name, user->role};
-    co_await server_.serve(std::move(stream), std::move(principal));
+    clients_[key].scope = user->scope;
+    co_await server_.serve(std::move(stream), model::principal_of(*user));
     users_.release(*as_user);
   }
   clients_.erase(key);
@@ -191,27 +206,27 @@ asio::awaitable<Status> TlsListener::catch_up() {
 }
 
 asio::awaitable<void> TlsListener::keep_up() {
-  while (acceptor_.is_open()) {
-    if (!clients_.empty()) {
-      const Status caught_up = co_await async::catching(catch_up());
-      if (!caught_up) log_.write("can't confirm the users: " + caught_up.error().message);
-    }
+  while (!stopped_) {
+    if (clients_.empty()) co_await client_added_.changed();
     co_await async::sleep_for(base::until_next(kCatchUpPeriod));
+    if (clients_.empty() || stopped_) continue;
+    const Status caught_up = co_await async::catching(catch_up());
+    if (!caught_up) log_.write("can't confirm the users: " + caught_up.error().message);
   }
 }
 
 asio::awaitable<void> TlsListener::close_unwanted() {
-  while (acceptor_.is_open()) {
+  while (!stopped_) {
     if (clients_.empty()) co_await client_added_.changed();
     co_await async::sleep_for(kUserCheckPeriod);
-    if (clients_.empty() || !acceptor_.is_open()) continue;
+    if (clients_.empty() || stopped_) continue;
     const base::MonoTime now = base::mono_time();
     const store::Row<model::Cluster> row = cluster();
     for (const auto& [stream, client] : clients_) {
       const std::string& digest = client.certificate_digest;
       const model::User* user = user_with(row, digest);
-      const bool wanted =
-          user && (now - caught_up_at_ <= kBehindMax || user->role == model::Role::admin);
+      const bool wanted = user && user->scope == client.scope &&
+                          (now - caught_up_at_ <= kBehindMax || user->role == model::Role::admin);
       if (digest.empty() ? now - client.since > kStrangerMax : !wanted) stream->close();
     }
   }

@@ -6,6 +6,8 @@
 // only administrators, who may have to repair the quorum. A node that isn't a manager doesn't know
 // the users, and closes each connection at once.
 //
+// A manager opens the port while the cluster has users, unless its setting `api.listen` decides.
+//
 // Runs on the event loop. To shut down, call stop(), stop the loop, and then destroy the listener.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -28,9 +30,11 @@
 
 namespace skep::api {
 
+// Where this node listens for users, if the cluster has any. Errors: precondition if the setting
+// `api.listen` is "off", invalid if it is malformed.
+Result<asio::ip::tcp::endpoint> user_endpoint(const Options& options);
 // The addresses at which users reach this node. The server's certificate names them all, and a new
-// user's Docker context gets the first. Errors: precondition if the setting `api.listen` is unset,
-// invalid if it is malformed.
+// user's Docker context gets the first. Errors: those of user_endpoint().
 Result<std::vector<transport::HostPort>> listener_addresses(const Options& options,
                                                             const manager::Control& control);
 
@@ -40,7 +44,8 @@ class TlsListener {
   TlsListener(asio::io_context& loop, manager::Control& control, ApiServer& server,
               Options options);
 
-  // Starts listening, unless `options.listen` is empty. Errors: invalid, unavailable (can't bind).
+  // Starts listening, now or when the cluster has users. Errors: invalid; unavailable if it can't
+  // bind the address in `options.listen`.
   Status start();
   // Stops accepting and closes all connections. Idempotent.
   void stop();
@@ -49,6 +54,7 @@ class TlsListener {
   struct Client {
     base::MonoTime since;
     std::string certificate_digest;  // empty until the client is identified as a user
+    model::UserScope scope{};        // which that user had then
   };
 
   asio::awaitable<void> serve(asio::ip::tcp::socket socket, std::string source);
@@ -69,6 +75,7 @@ class TlsListener {
   transport::LimitedLog log_;
   std::map<Stream*, Client> clients_;
   async::Signal client_added_{loop_.get_executor()};
+  bool stopped_ = false;
   base::MonoTime caught_up_at_;  // the store has every removal from before this time
   transport::TlsContext context_;
   std::string context_made_for_;  // the root and the host names that context_ was made for

@@ -77,7 +77,7 @@ Answer translate_compose(Context& context, const Request& request, Exchange&) {
 }  // namespace
 
 const Routes kComposeRoutes = {
-    {"POST", "/skep/v1/compose", &translate_compose, Role::deploy, Fresh::no, kComposeBytesMax},
+    {"POST", "/skep/v1/compose", &translate_compose, kStackDeploy, Fresh::no, kComposeBytesMax},
 };
 
 }  // namespace skep::api

@@ -45,7 +45,7 @@ Answer list_placement_groups(Context& context, const Request& request, Exchange&
 }  // namespace
 
 const Routes kPlacementGroupRoutes = {
-    {"GET", "/skep/v1/placement-groups", &list_placement_groups, Role::read, Fresh::preferred},
+    {"GET", "/skep/v1/placement-groups", &list_placement_groups, kStackRead, Fresh::preferred},
 };
 
 }  // namespace skep::api

@@ -22,30 +22,30 @@ Result<store::Row<model::Service>> steered_service(Context& context, const Reque
 Answer promote_canary(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const auto service, steered_service(context, request));
   const manager::PromoteCanary write{service->id};
-  SKEP_CO_TRY(co_await context.control.write(write));
+  SKEP_CO_TRY(co_await api::write(context, write));
   co_return Response::json("{}").about("service", service->name);
 }
 
 Answer rebalance_service(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const auto service, steered_service(context, request));
   const manager::RebalanceService write{service->id};
-  SKEP_CO_TRY_ASSIGN(const std::string moves, co_await context.control.write(write));
+  SKEP_CO_TRY_ASSIGN(const std::string moves, co_await api::write(context, write));
   co_return Response::json("{\"Moves\":" + moves + "}").about("service", service->name);
 }
 
 Answer run_job_now(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const auto service, steered_service(context, request));
   const manager::RunJob write{service->id, request.query_flag("replace")};
-  SKEP_CO_TRY(co_await context.control.write(write));
+  SKEP_CO_TRY(co_await api::write(context, write));
   co_return Response::json("{}").about("service", service->name);
 }
 
 }  // namespace
 
 const Routes kRolloutRoutes = {
-    {"POST", "/skep/v1/services/{id}/promote", &promote_canary, Role::deploy, Fresh::required},
-    {"POST", "/skep/v1/services/{id}/rebalance", &rebalance_service, Role::deploy, Fresh::required},
-    {"POST", "/skep/v1/services/{id}/run", &run_job_now, Role::deploy, Fresh::required},
+    {"POST", "/skep/v1/services/{id}/promote", &promote_canary, kStackDeploy, Fresh::required},
+    {"POST", "/skep/v1/services/{id}/rebalance", &rebalance_service, kStackDeploy, Fresh::required},
+    {"POST", "/skep/v1/services/{id}/run", &run_job_now, kStackDeploy, Fresh::required},
 };
 
 }  // namespace skep::api

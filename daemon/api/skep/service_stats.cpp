@@ -87,7 +87,7 @@ struct StatsPoll {
 Answer own_history(Context& context, const Request& request, Exchange&) {
   HistoryRows rows;
   for (const auto& one :
-       context.records.usage.samples(std::string(request.query_value("service")))) {
+       context.shared.records.usage.samples(std::string(request.query_value("service")))) {
     rows.push_back(
         {one.age, static_cast<uint64_t>(one.nano_cpus), static_cast<uint64_t>(one.memory_bytes)});
   }
@@ -133,6 +133,8 @@ Answer sum_history(Context& context, const Request& request, Exchange&) {
   const std::string_view node = request.query_value("node");
   if (service.empty() == node.empty())
     co_return fail(ErrorKind::invalid, "name either a service or a node: ?service=ID or ?node=ID");
+  if (context.scope && service.empty())
+    co_return fail(ErrorKind::denied, "a node's usage is that of all stacks; name a service");
   LargeRead read = co_await LargeRead::begin(context);
   SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
   const model::WallTime now = context.options.now();
@@ -204,7 +206,7 @@ Answer measure_services(Context& context, const Request&, Exchange&) {
   };
   for (int reading = 0; reading < 2; ++reading) {
     if (reading > 0) co_await async::sleep_for(kServiceStatsInterval);
-    SKEP_CO_TRY(co_await context.kernel_reads.run(measure));
+    SKEP_CO_TRY(co_await context.shared.kernel_reads.run(measure));
   }
   const nlohmann::json json = services;
   co_return Response::json(json_text(json));
@@ -214,7 +216,7 @@ Answer sum_services(Context& context, const Request& request, Exchange&) {
   std::set<model::NodeId> chosen;
   LargeRead read = co_await LargeRead::begin(context);
   SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
-  std::set<std::string> names;
+  std::set<std::string> names, shown;
   const auto choose = [&](const store::Row<model::Task>& task) {
     const bool has_begun = task->status.container && task->status.container->pid != 0;
     if (has_begun && task->wanted() && !task->ended()) chosen.insert(task->node);
@@ -226,6 +228,9 @@ Answer sum_services(Context& context, const Request& request, Exchange&) {
         store->each_task_of_service(service->id, choose);
     }
     if (names.empty()) store->each_task(choose);
+    store->each_service([&](const store::Row<model::Service>& one) {
+      if (names.empty() || names.contains(one->name)) shown.insert(one->name);
+    });
     return may_ask_nodes(chosen.size(), "name services on fewer nodes, or use the nodes' metrics");
   };
   SKEP_CO_TRY(co_await read.run(choose_nodes));
@@ -239,8 +244,8 @@ Answer sum_services(Context& context, const Request& request, Exchange&) {
   };
   StatsPoll stats{context, request, "/skep/v1/stats/node", kNodeStatsBytesMax, add};
   const std::vector<std::string> missing = co_await stats.ask_all(nodes);
-  if (!names.empty())  // the sums of other services are partial
-    std::erase_if(services, [&](const auto& sums) { return !names.contains(sums.first); });
+  // The sums of other services are partial, or hidden from this user.
+  std::erase_if(services, [&](const auto& sums) { return !shown.contains(sums.first); });
   const nlohmann::json json = {{"Services", services}, {"Missing", missing}};
   co_return Response::json(json_text(json));
 }
@@ -248,9 +253,9 @@ Answer sum_services(Context& context, const Request& request, Exchange&) {
 }  // namespace
 
 const Routes kServiceStatsRoutes = {
-    {"GET", "/skep/v1/stats", &sum_services, Role::read, Fresh::required},
+    {"GET", "/skep/v1/stats", &sum_services, kStackRead, Fresh::required},
     {"GET", "/skep/v1/stats/node", &measure_services, Role::read},
-    {"GET", "/skep/v1/stats/history", &sum_history, Role::read, Fresh::preferred},
+    {"GET", "/skep/v1/stats/history", &sum_history, kStackRead, Fresh::preferred},
     {"GET", "/skep/v1/stats/history/node", &own_history, Role::read},
 };
 

@@ -10,12 +10,14 @@
 #include "core/base/time_text.hpp"
 #include "core/model/stack.hpp"
 #include "core/requests/stack_requests.hpp"
+#include "core/requests/stack_rights.hpp"
 #include "core/rules/files.hpp"
 #include "core/rules/image_reference.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/platforms.hpp"
 #include "core/rules/project_folders.hpp"
 #include "core/rules/roles.hpp"
+#include "core/rules/scopes.hpp"
 #include "core/rules/system_objects.hpp"
 #include "core/scheduler/groups.hpp"
 #include "core/store/view.hpp"
@@ -86,6 +88,10 @@ nlohmann::json service_change(const store::View& draft, const model::Service* be
   if (!replaced && before->spec_version == after.spec_version)
     return change_json("service", after.name, "keep");
   const store::Row<model::ServiceSpec> old = draft.spec_of(*before), next = draft.spec_of(after);
+  if (model::ServiceSpec adopted = *old; !replaced && adopted.owner != next->owner) {
+    adopted.owner = next->owner;
+    if (adopted == *next) return change_json("service", after.name, "keep");
+  }
   nlohmann::json json = change_json("service", after.name,
                                     replaced        ? "replace"
                                     : *old == *next ? "retry"
@@ -157,7 +163,9 @@ Status settle_in_stack(const store::View& store, const docker_json::StackDeploy&
     spec.mode = requests::as_started(*before).mode;
   SKEP_TRY(settle_spec(spec, before, store, own));
   if (before && before->task == spec.task && docker_json::spec_differences(*before, spec).empty()) {
+    const std::string owner = before->owner.empty() ? spec.owner : before->owner;
     spec = *before;
+    spec.owner = owner;
     return {};
   }
   for (const std::string& warning : own) warnings.push_back(spec.name + ": " + warning);
@@ -174,15 +182,28 @@ Status refuse_system_names(const model::StackChange& change) {
   return {};
 }
 
+// Who asks for a change, and what a scoped user's is checked against.
+struct Asker {
+  const model::Principal& principal;
+  const store::View& whole;
+  const requests::RegistryAnswers* answers = nullptr;  // see requests::admit_change()
+};
+
 // Applies `change` to an uncommitted view of the store (store::Draft) as a dry run, and describes
 // the result. Fails like preview_deploy().
-Result<StackPreview> preview_change(const store::View& store, const model::Principal& principal,
+Result<StackPreview> preview_change(const store::View& store, const Asker& asker,
                                     model::StackChange change, std::vector<std::string> warnings) {
+  const model::Principal& principal = asker.principal;
   SKEP_TRY(refuse_system_names(change));
+  // A stop and a start give no service anything new.
+  if (principal.scope && change.reason.empty())
+    SKEP_TRY(requests::admit_change(asker.whole, principal, change, asker.answers));
   change.user = principal.name;
   store::Draft draft(store);
   base::RandomIds ids;
   SKEP_TRY(requests::change_stack(draft, change, ids));
+  if (store::Draft among_all(asker.whole); principal.scope)
+    SKEP_TRY(requests::change_stack(among_all, change, ids).map_error(&requests::without_names));
   requests::Stack before = requests::read_stack(store, change.stack);
   const requests::Stack after = requests::read_stack(draft, change.stack);
 
@@ -199,7 +220,7 @@ Result<StackPreview> preview_change(const store::View& store, const model::Princ
     const std::string action = changes.back()["Action"];
     if (action == "keep") continue;
     switches = switches || action != "retry";
-    Status may = model::admin_only(principal, model::host_access(spec));
+    Status may = model::may_use_host(principal, model::host_access(spec));
     if (const auto& present = before.services[spec.name]; may && present)
       may = may_change_service(principal, store, *present);
     if (const auto& present = before.services[spec.name]; may)
@@ -225,7 +246,7 @@ Result<StackPreview> preview_change(const store::View& store, const model::Princ
 // Dry-runs a deploy whose image tags have been resolved; `warnings` come from resolving them.
 // Errors: denied (a changed service needs an administrator), and those of
 // core/requests/stack_requests.hpp.
-Result<StackPreview> preview_deploy(const store::View& store, const model::Principal& principal,
+Result<StackPreview> preview_deploy(const store::View& store, const Asker& asker,
                                     docker_json::StackDeploy deploy,
                                     std::vector<std::string> warnings) {
   model::StackChange& change = deploy.change;
@@ -253,7 +274,7 @@ Result<StackPreview> preview_deploy(const store::View& store, const model::Princ
     }
     warnings.push_back(name + " isn't in the file, and stays; --prune removes it");
   }
-  return preview_change(store, principal, std::move(change), std::move(warnings));
+  return preview_change(store, asker, std::move(change), std::move(warnings));
 }
 
 // --- handlers
@@ -307,23 +328,26 @@ void pin_for_stack(model::TaskSpec& task, const agent::RemoteImage& found,
 
 // Sets each service's registry login and image digest, as Docker's CLI would. Returns warnings.
 asio::awaitable<Result<std::vector<std::string>>> pin_images(Context& context,
-                                                             docker_json::StackDeploy& deploy) {
+                                                             const model::Principal& principal,
+                                                             docker_json::StackDeploy& deploy,
+                                                             requests::RegistryAnswers& answers) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   const auto lookups = std::make_shared<TagLookups>();
   for (model::ServiceSpec& spec : deploy.change.services) {
     model::TaskSpec& task = spec.task;
     const std::string image = task.container.image;
+    spec.owner = deploy.change.stack;
     const store::Row<model::Service> service = store->service_by_name(spec.name);
     const store::Row<model::ServiceSpec> before = service ? store->spec_of(*service) : nullptr;
     SKEP_CO_TRY(login_is_usable(task.registry_auth));
     if (before && task.registry_auth.empty())
-      task.registry_auth = inherited_login(before->task, image);
+      task.registry_auth = inherited_login(principal, before->task, image);
     const bool fixed = image.find('@') != std::string::npos || model::is_image_id(image);
     if (before && (fixed || deploy.resolve_image != "always") &&
         (keep_digest(&before->task, task) || before->task.container.image == image))
       continue;
     if (model::is_image_id(image)) continue;
-    if (const auto held = resolve_stored_image(store, image)) {
+    if (const auto held = resolve_stored_image(store, image, stack_for_images(principal, spec))) {
       pin_for_stack(task, *held, before.get());
     } else if (deploy.resolve_image != "never") {
       lookups->tags[{image, task.registry_auth}].users.emplace_back(&task, before);
@@ -341,19 +365,21 @@ asio::awaitable<Result<std::vector<std::string>>> pin_images(Context& context,
       } else {
         warnings.insert(without_lookup(tag.found.error(), before ? &before->task : nullptr, *task));
       }
+      answers[task->container.image] = tag.found.map([](const auto&) {});
     }
   }
   co_return std::vector(warnings.begin(), warnings.end());
 }
 
-using PlanStack = std::function<Result<StackPreview>(const store::View&)>;
+using PlanStack = std::function<Result<StackPreview>(const store::View&, Asker)>;
 
 Answer switch_stack(Context& context, const Request& request, const PlanStack& plan) {
+  SKEP_CO_TRY(model::may_use_stack(request.principal, request.parameter("name")));
   LargeRead read = co_await LargeRead::begin(context);
   SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
   StackPreview preview;
   const auto work = [&]() -> Status {
-    SKEP_TRY_ASSIGN(preview, plan(*store));
+    SKEP_TRY_ASSIGN(preview, plan(*store, {request.principal, read.whole_store()}));
     return {};
   };
   SKEP_CO_TRY(co_await read.run(work));
@@ -365,11 +391,12 @@ Answer switch_stack(Context& context, const Request& request, const PlanStack& p
   Response answer = Response::json(std::move(preview.answer));
   if (request.query_flag("dry-run")) co_return std::move(answer).about("dry-run", "true");
   if (preview.changes_something)
-    SKEP_CO_TRY(co_await context.control.write(std::move(preview.change)));
+    SKEP_CO_TRY(co_await api::write(context, std::move(preview.change)));
   co_return answer;
 }
 
 Answer deploy_stack(Context& context, const Request& request, Exchange&) {
+  SKEP_CO_TRY(model::may_use_stack(request.principal, request.parameter("name")));
   docker_json::StackDeploy deploy;
   LargeRead read = co_await LargeRead::begin(context);
   const auto parse = [&]() -> Status {
@@ -378,8 +405,10 @@ Answer deploy_stack(Context& context, const Request& request, Exchange&) {
     return requests::check_stack_bounds(deploy.change);
   };
   SKEP_CO_TRY(co_await read.run(parse));
-  SKEP_CO_TRY_ASSIGN(std::vector<std::string> warnings, co_await pin_images(context, deploy));
-  const PlanStack plan = [&](const store::View& store) -> Result<StackPreview> {
+  requests::RegistryAnswers answers;
+  SKEP_CO_TRY_ASSIGN(std::vector<std::string> warnings,
+                     co_await pin_images(context, request.principal, deploy, answers));
+  const PlanStack plan = [&](const store::View& store, Asker asker) -> Result<StackPreview> {
     const SubnetBounds bounds = overlay_bounds(store, context.options.bridge_pools);
     for (const model::NetworkSpec& network : deploy.change.networks) {
       if (store.network_by_name(network.name)) continue;
@@ -387,7 +416,8 @@ Answer deploy_stack(Context& context, const Request& request, Exchange&) {
       if (!warning) return fail(warning.error().within("network " + network.name));
       if (!warning->empty()) warnings.push_back(*warning);
     }
-    return preview_deploy(store, request.principal, std::move(deploy), warnings);
+    if (!request.query_flag("dry-run")) asker.answers = &answers;  // a build may be yet to come
+    return preview_deploy(store, asker, std::move(deploy), warnings);
   };
   co_return co_await switch_stack(context, request, plan);
 }
@@ -400,7 +430,7 @@ Result<uint64_t> queried_revision(const Request& request, const std::string& key
 }
 
 Answer roll_back_stack(Context& context, const Request& request, Exchange&) {
-  const PlanStack plan = [&](const store::View& store) -> Result<StackPreview> {
+  const PlanStack plan = [&](const store::View& store, Asker asker) -> Result<StackPreview> {
     const std::string name(request.parameter("name"));
     SKEP_TRY_ASSIGN(const uint64_t from, queried_revision(request, "from"));
     SKEP_TRY_ASSIGN(const uint64_t to, queried_revision(request, "to"));
@@ -409,22 +439,24 @@ Answer roll_back_stack(Context& context, const Request& request, Exchange&) {
       return fail(
           ErrorKind::conflict,
           "stack " + name + " was deployed again in the meantime; see `skep stack history`");
+    const requests::RegistryAnswers none;
+    asker.answers = &none;
     std::vector<std::string> warnings;
     for (const auto& revision : requests::read_stack(store, name).revisions) {
       for (size_t i = 0; revision->number == change.rollback_to && i < change.services.size(); ++i)
         warn_of_kept_labels(revision->services[i], change.services[i], warnings);
     }
-    return preview_change(store, request.principal, std::move(change), warnings);
+    return preview_change(store, asker, std::move(change), warnings);
   };
   co_return co_await switch_stack(context, request, plan);
 }
 
 template <requests::StackState Wanted>
 Answer set_stack_state(Context& context, const Request& request, Exchange&) {
-  const PlanStack plan = [&](const store::View& store) -> Result<StackPreview> {
+  const PlanStack plan = [&](const store::View& store, Asker asker) -> Result<StackPreview> {
     SKEP_TRY_ASSIGN(model::StackChange change,
                     requests::plan_state(store, request.parameter("name"), Wanted));
-    return preview_change(store, request.principal, std::move(change), {});
+    return preview_change(store, asker, std::move(change), {});
   };
   co_return co_await switch_stack(context, request, plan);
 }
@@ -435,6 +467,7 @@ std::string revision_json(const store::Row<model::StackRevision>& revision) {
   json["CreatedAt"] = model::time_text(revision->meta.created_at);
   json["User"] = revision->user;
   json["Reason"] = revision->reason;
+  json["Message"] = revision->message;
   json["Changed"] = revision->changed;
   return json_text(json);
 }
@@ -450,14 +483,14 @@ Result<List> select_revisions(const store::View& store, const Request& request) 
 }  // namespace
 
 const Routes kStackRoutes = {
-    {"POST", "/skep/v1/stacks/{name}/deploy", &deploy_stack, Role::deploy, Fresh::required,
+    {"POST", "/skep/v1/stacks/{name}/deploy", &deploy_stack, kStackDeploy, Fresh::required,
      kDeployBytesMax},
-    {"POST", "/skep/v1/stacks/{name}/rollback", &roll_back_stack, Role::deploy, Fresh::required},
+    {"POST", "/skep/v1/stacks/{name}/rollback", &roll_back_stack, kStackDeploy, Fresh::required},
     {"POST", "/skep/v1/stacks/{name}/stop", &set_stack_state<requests::StackState::stopped>,
-     Role::deploy, Fresh::required},
+     kStackDeploy, Fresh::required},
     {"POST", "/skep/v1/stacks/{name}/start", &set_stack_state<requests::StackState::started>,
-     Role::deploy, Fresh::required},
-    {"GET", "/skep/v1/stacks/{name}/history", &list_route<select_revisions>, Role::read,
+     kStackDeploy, Fresh::required},
+    {"GET", "/skep/v1/stacks/{name}/history", &list_route<select_revisions>, kStackRead,
      Fresh::required},
 };
 

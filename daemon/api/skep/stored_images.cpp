@@ -1,15 +1,18 @@
 // skep's own endpoints for the images that the managers store.
 //
-//   GET    /skep/v1/images               [{"Name", "Digest", "Size", "Platforms", "PushedAt",
-//                                          "Replaced", "Copies", "Managers"}..]
-//   POST   /skep/v1/images/NAME?load=&append=    {"Name", "Digest", "Warning"}
+//   GET    /skep/v1/images?stack=        [{"Name", "Digest", "Size", "Platforms", "PushedAt",
+//                                          "Replaced", "Stack", "Copies", "Managers"}..]
+//   POST   /skep/v1/images/NAME?load=&append=&stack=    {"Name", "Digest", "Warning"}
 //   DELETE /skep/v1/images/NAME?force=
-//   GET    /skep/v1/blobs                [DIGEST..], of all images on this manager
+//   GET    /skep/v1/blobs                [DIGEST..], of the user's images on this manager
 //   POST   /skep/v1/blobs/DIGEST         keeps the body for an hour
 //
 // POST pushes this node's image NAME to the managers. With `load`, the image comes from an archive
-// in the request's body instead. With `append`, NAME keeps the platforms that it has. POST and
-// DELETE need the role admin, because they can change which image a privileged container runs.
+// in the request's body instead. With `append`, NAME keeps the platforms that it has.
+//
+// A stored image comes before a registry's, so it could change what a privileged container runs.
+// Therefore only an administrator's image holds for the whole cluster. Anybody else must name a `stack`,
+// which then owns it. With `stack`, GET lists only the images that this user's POST would have made.
 //
 // To send only what has changed, a client posts the blobs that aren't listed, and then posts NAME
 // with `manifest=ARCHITECTURE,DIGEST,BYTES` for each platform. A missing blob is the error 404.
@@ -21,22 +24,36 @@
 #include "core/base/text.hpp"
 #include "core/base/time_text.hpp"
 #include "core/requests/image_requests.hpp"
+#include "core/requests/stack_requests.hpp"
 #include "core/rules/image_reference.hpp"
 #include "core/rules/platforms.hpp"
+#include "core/rules/roles.hpp"
+#include "core/rules/scopes.hpp"
+#include "core/rules/system_objects.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/host_facts.hpp"
 #include "daemon/api/handler/json_text.hpp"
+#include "daemon/image_store/image_folders.hpp"
 
 namespace skep::api {
 namespace {
 
-Answer list_stored_images(Context& context, const Request&, Exchange&) {
+constexpr size_t kUploadsKeptMax = 1024;  // digests for each user; an image has up to 130
+
+// The owner of what this request's user uploads for the stack in the query.
+std::string owner_of_upload(const Request& request) {
+  return request.principal.role == Role::admin ? "" : std::string(request.query_value("stack"));
+}
+
+Answer list_stored_images(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   const store::Row<model::Cluster> cluster = store->cluster();
   manager::ImageCopies copies = co_await context.control.image_copies();
   nlohmann::json list = nlohmann::json::array();
   for (const model::StoredImage& image : cluster->images) {
+    if (!request.query_value("stack").empty() && image.owner != owner_of_upload(request)) continue;
     nlohmann::json& row = list.emplace_back();
+    row["Stack"] = image.owner;
     row["Name"] = model::familiar_image_name(image.name);
     row["Digest"] = image.digest;
     row["Size"] = image.size;
@@ -93,17 +110,57 @@ asio::awaitable<Result<Manifests>> load_pushed_image(Context& context, Exchange&
   co_return manifests;
 }
 
+// The blobs of the stored images that the user sees.
+asio::awaitable<Result<manager::Digests>> visible_blobs(Context& context) {
+  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
+  manager::Digests images;
+  for (const model::StoredImage& image : store->cluster()->images) images.insert(image.digest);
+  co_return co_await context.control.stored_blobs(std::move(images));
+}
+
 Answer list_stored_blobs(Context& context, const Request&, Exchange&) {
-  SKEP_CO_TRY(need_store(context));
-  SKEP_CO_TRY_ASSIGN(const std::vector<std::string> blobs, co_await context.control.stored_blobs());
+  SKEP_CO_TRY_ASSIGN(const manager::Digests blobs, co_await visible_blobs(context));
   co_return Response::json(json_text(nlohmann::json(blobs)));
 }
 
+asio::awaitable<Result<std::optional<std::string>>> read_and_hash(Exchange& exchange,
+                                                                  image_store::BlobHash& hash) {
+  SKEP_CO_TRY_ASSIGN(std::optional<std::string> piece, co_await exchange.read_body());
+  if (piece) hash.add(*piece);
+  co_return piece;
+}
+
+// A digest is no proof of having a blob, so a scoped user's image may have only those that the user sees,
+// or has sent. The runtime needn't read a blob that it has, so it is hashed here too.
 Answer receive_blob(Context& context, const Request& request, Exchange& exchange) {
   SKEP_CO_TRY(need_store(context));
-  const drivers::Source body = [&exchange] { return exchange.read_body(); };
-  SKEP_CO_TRY(co_await context.images.content().write(request.parameter("digest"), body));
+  const std::string& digest = request.parameter("digest");
+  image_store::BlobHash hash;
+  const drivers::Source body = [&] {
+    return context.scope ? read_and_hash(exchange, hash) : exchange.read_body();
+  };
+  SKEP_CO_TRY(co_await context.images.content().write(digest, body));
+  if (!context.scope) co_return Response::empty(204);
+  for (std::optional<std::string> rest = ""; rest;) {
+    SKEP_CO_TRY_ASSIGN(rest, co_await body());
+  }
+  if (hash.digest() != digest)
+    co_return fail(ErrorKind::invalid, "the blob doesn't have this digest");
+  std::deque<std::string>& sent = context.shared.uploads[request.principal.name];
+  if (sent.size() == kUploadsKeptMax) sent.pop_front();
+  sent.push_back(digest);
   co_return Response::empty(204);
+}
+
+Status may_push(const Request& request, const model::ImageReference& name) {
+  if (request.principal.role == Role::admin) return {};
+  const std::string owner = owner_of_upload(request);
+  if (owner.empty() || request.query_value("manifest").empty() || request.query_flag("load") ||
+      request.query_flag("append"))
+    return model::admin_only(request.principal, "storing an image outside `skep stack deploy`");
+  SKEP_TRY(model::refuse_system_name(name.familiar()));
+  SKEP_TRY(requests::check_stack_name(owner));
+  return model::may_use_stack(request.principal, owner);
 }
 
 // Parses the query's `manifest` parameters, which name OCI manifests.
@@ -128,6 +185,7 @@ Answer push_stored_image(Context& context, const Request& request, Exchange& exc
   if (!reference.digest.empty() || model::is_image_id(request.parameter("name"))) {
     co_return fail(ErrorKind::invalid, "an image is pushed under a name and a tag");
   }
+  SKEP_CO_TRY(may_push(request, reference));
   const std::string name = reference.full();
   const model::StoredImage* extended = nullptr;
   if (request.query_flag("append")) {
@@ -146,9 +204,16 @@ Answer push_stored_image(Context& context, const Request& request, Exchange& exc
     SKEP_CO_TRY_ASSIGN(const auto parts, co_await context.images.content().manifest(local.id));
     manifests.push_back(platform_manifest(local.architecture, parts.manifest));
   }
-  SKEP_CO_TRY_ASSIGN(const auto image, requests::plan_stored_image(name, manifests, extended));
+  SKEP_CO_TRY_ASSIGN(auto image, requests::plan_stored_image(name, manifests, extended));
+  image.owner = owner_of_upload(request);
+  std::optional<manager::Digests> usable;
+  if (context.scope) {
+    SKEP_CO_TRY_ASSIGN(usable, co_await visible_blobs(context));
+    const std::deque<std::string>& sent = context.shared.uploads[request.principal.name];
+    usable->insert(sent.begin(), sent.end());
+  }
   SKEP_CO_TRY_ASSIGN(const model::StoredImage pushed,
-                     co_await while_connected(exchange, context.control.push_image(image)));
+                     co_await while_connected(exchange, context.control.push_image(image, usable)));
   nlohmann::json json;
   json["Name"] = model::familiar_image_name(name);
   json["Digest"] = pushed.digest;
@@ -167,12 +232,12 @@ Answer remove_stored_image(Context& context, const Request& request, Exchange&) 
 }  // namespace
 
 const Routes kStoredImageRoutes = {
-    {"GET", "/skep/v1/images", &list_stored_images, Role::read, Fresh::required},
-    {"POST", "/skep/v1/images/{name...}", &push_stored_image, Role::admin, Fresh::required,
+    {"GET", "/skep/v1/images", &list_stored_images, kStackRead, Fresh::required},
+    {"POST", "/skep/v1/images/{name...}", &push_stored_image, kStackDeploy, Fresh::required,
      kStreamedBody},
     {"DELETE", "/skep/v1/images/{name...}", &remove_stored_image, Role::admin},
-    {"GET", "/skep/v1/blobs", &list_stored_blobs, Role::admin},
-    {"POST", "/skep/v1/blobs/{digest}", &receive_blob, Role::admin, Fresh::no, kStreamedBody},
+    {"GET", "/skep/v1/blobs", &list_stored_blobs, kStackDeploy},
+    {"POST", "/skep/v1/blobs/{digest}", &receive_blob, kStackDeploy, Fresh::no, kStreamedBody},
 };
 
 }  // namespace skep::api

@@ -20,6 +20,8 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "core/rules/project_folders.hpp"
+#include "core/rules/roles.hpp"
 #include "daemon/agent/volumes/volumes.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/handler/context.hpp"
@@ -102,6 +104,19 @@ Answer write_volume(Context& context, const Request& request, Exchange& exchange
   co_return Response::empty(204);
 }
 
+// A restore that can only replace the files of a project's folder, and so needs no administrator.
+Answer refill_folder(Context& context, const Request& request, Exchange& exchange) {
+  SKEP_CO_TRY_ASSIGN(const agent::Volume volume, context.volumes.find(request.parameter("name")));
+  if (request.query.size() != 1 || request.query_value("upload").empty())
+    co_return fail(ErrorKind::invalid, "a refill takes only the query upload");
+  if (!volume.labels.contains(model::kStackFolderLabel) || !volume.options.empty())
+    SKEP_CO_TRY(model::admin_only(request.principal, "refilling a volume that is no plain folder"));
+  Request restore = request;
+  restore.query.emplace_back("users", "stop");
+  restore.query.emplace_back("replace", "1");
+  co_return co_await write_volume<CopyAction::restore>(context, restore, exchange);
+}
+
 Answer mark_spare(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY(
       co_await context.copies.set_spare(request.parameter("name"), request.method == "POST"));
@@ -121,8 +136,10 @@ const Routes kVolumeCopyRoutes = {
     {"POST", "/skep/v1/volumes/{name}/measure", &read_volume<CopyAction::measure>, Role::admin},
     {"POST", "/skep/v1/volumes/{name}/restore", &write_volume<CopyAction::restore>, Role::admin,
      Fresh::no, kStreamedBody, &record_filled_volume},
+    {"POST", "/skep/v1/volumes/{name}/refill", &refill_folder, kStackDeployOnNode, Fresh::no,
+     kStreamedBody, &record_filled_volume},
     {"POST", "/skep/v1/volumes/{name}/check", &write_volume<CopyAction::check>, Role::admin},
-    {"GET", "/skep/v1/volumes/{name}/folder", &inspect_folder, Role::deploy},
+    {"GET", "/skep/v1/volumes/{name}/folder", &inspect_folder, kStackDeployOnNode},
     {"POST", "/skep/v1/volumes/{name}/spare", &mark_spare, Role::admin},
     {"DELETE", "/skep/v1/volumes/{name}/spare", &mark_spare, Role::admin},
 };

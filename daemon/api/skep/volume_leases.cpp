@@ -20,7 +20,10 @@
 #include <set>
 
 #include "core/orchestrator/restart.hpp"
+#include "core/rules/roles.hpp"
+#include "core/rules/scopes.hpp"
 #include "core/scheduler/volume_nodes.hpp"
+#include "core/store/volume_records.hpp"
 #include "core/store/volumes.hpp"
 #include "daemon/api/docker_json/stack.hpp"
 #include "daemon/api/handler/context.hpp"
@@ -41,7 +44,9 @@ Result<model::NodeId> queried_node(const Request& request, const std::string& na
 Result<model::VolumeLease> named_lease(const Context& context, const Request& request) {
   SKEP_TRY_ASSIGN(const store::View* store, need_store(context));
   const auto id = model::VolumeLeaseId::parse(request.parameter("id"));
-  if (const store::Row<model::VolumeLease> hold = id ? store->get(*id) : nullptr) return *hold;
+  if (const store::Row<model::VolumeLease> hold = id ? store->get(*id) : nullptr;
+      hold && (hold->node || request.principal.role == Role::admin))
+    return *hold;
   return fail(ErrorKind::not_found, "the lease on the volume has expired; run the command again");
 }
 
@@ -53,7 +58,9 @@ Answer create_lease(Context& context, const Request& request, Exchange&) {
   write.lease.purpose = request.query_value("purpose");
   write.lease.stops_users = request.query_flag("stop");
   write.lease.writes = request.query_flag("write");
-  SKEP_CO_TRY_ASSIGN(const std::string id, co_await context.control.write(write));
+  if (!write.lease.node)
+    SKEP_CO_TRY(model::admin_only(request.principal, "a cluster volume's lease"));
+  SKEP_CO_TRY_ASSIGN(const std::string id, co_await api::write(context, write));
   co_return Response::json(R"({"ID":")" + id + "\"}", 201)
       .about("volume", std::string(request.query_value("volume")));
 }
@@ -93,6 +100,7 @@ Answer inspect_lease(Context& context, const Request& request, Exchange&) {
 Answer delete_lease(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const model::VolumeLease hold, named_lease(context, request));
   SKEP_CO_TRY_ASSIGN(const model::NodeId moved_to, queried_node(request, "moved-to"));
+  if (moved_to) SKEP_CO_TRY(model::admin_only(request.principal, "moving a volume"));
   const manager::EndVolumeLease end{hold.id, moved_to};
   SKEP_CO_TRY(co_await context.control.write(end));
   co_return Response::empty(204).about("moved-to", moved_to ? moved_to.str() : "");
@@ -162,10 +170,24 @@ Answer list_volume_nodes(Context& context, const Request& request, Exchange&) {
   co_return Response::json(std::move(text));
 }
 
+// Whether the claim only points a service of a stack to where the managers know that stack's volume.
+bool repeats_record(const store::View& store, const store::View& whole,
+                    const model::VolumeClaim& claim) {
+  const store::Row<model::Service> service = whole.service_by_name(claim.service);
+  return std::ranges::any_of(store::records_named(store, claim.volume), [&](const auto& record) {
+    return record->hostname == claim.hostname && !record->owner.empty() &&
+           record->state == model::VolumeRecord::State::confirmed &&
+           (service ? whole.spec_of(*service)->owner == record->owner
+                    : claim.service.starts_with(record->owner + "_"));
+  });
+}
+
 Answer record_volume_node(Context& context, const Request& request, Exchange&) {
-  SKEP_CO_TRY(need_store(context));
+  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   manager::ClaimVolume write;
   SKEP_CO_TRY_ASSIGN(write.claim, docker_json::parse_volume_node(request.body));
+  if (!repeats_record(*store, **need_whole_store(context), write.claim))
+    SKEP_CO_TRY(model::admin_only(request.principal, "recording where a volume is"));
   SKEP_CO_TRY(co_await context.control.write(write));
   co_return Response::json("{}").about("volume", write.claim.volume);
 }
@@ -173,13 +195,13 @@ Answer record_volume_node(Context& context, const Request& request, Exchange&) {
 }  // namespace
 
 const Routes kVolumeLeaseRoutes = {
-    {"POST", "/skep/v1/volume-leases", &create_lease, Role::admin},
-    {"POST", "/skep/v1/volume-leases/{id}/keep", &keep_lease, Role::admin, Fresh::required},
-    {"GET", "/skep/v1/volume-leases/{id}", &inspect_lease, Role::admin, Fresh::preferred},
-    {"DELETE", "/skep/v1/volume-leases/{id}", &delete_lease, Role::admin, Fresh::required},
+    {"POST", "/skep/v1/volume-leases", &create_lease, kStackDeploy},
+    {"POST", "/skep/v1/volume-leases/{id}/keep", &keep_lease, kStackDeploy, Fresh::required},
+    {"GET", "/skep/v1/volume-leases/{id}", &inspect_lease, kStackDeploy, Fresh::preferred},
+    {"DELETE", "/skep/v1/volume-leases/{id}", &delete_lease, kStackDeploy, Fresh::required},
     {"GET", "/skep/v1/volumes/{name}/move", &plan_move, Role::admin, Fresh::required},
-    {"GET", "/skep/v1/volume-nodes", &list_volume_nodes, Role::read, Fresh::preferred},
-    {"POST", "/skep/v1/volume-nodes", &record_volume_node, Role::admin},
+    {"GET", "/skep/v1/volume-nodes", &list_volume_nodes, kStackRead, Fresh::preferred},
+    {"POST", "/skep/v1/volume-nodes", &record_volume_node, kStackDeploy},
 };
 
 }  // namespace skep::api

@@ -1,6 +1,7 @@
 // Keeps the record of volumes in step with users' requests, and serves it under /skep/v1.
 //
-//   GET    /volume-records?name=&node=   [{"Name", "Node", "Hostname", "State", "Shared", "Services"}]
+//   GET    /volume-records?name=&node=   [{"Name", "Node", "Hostname", "State", "Shared", "Services",
+//                                         "Stack"}]
 //   DELETE /volume-records?name=&node=   forgets a row. The volume's files, if any, stay
 //
 // `node` is an id. "State" is expected, confirmed or lost. An administrator also gets "Driver" and
@@ -73,7 +74,11 @@ Result<List> select_records(const store::View& store, const Request& request) {
                            {"Shared", row->shared},
                            {"Unwritten", row->unwritten},
                            {"Services", nlohmann::json::array()}};
-    for (const model::ServiceMount& mount : row->mounts) json["Services"].push_back(mount.service);
+    for (const model::ServiceMount& mount : row->mounts) {
+      if (!request.principal.scope || mount.stack == row->owner)
+        json["Services"].push_back(mount.service);
+    }
+    json["Stack"] = row->owner;
     if (row->driver && request.principal.role == Role::admin) {
       json["Driver"] = model::volume_driver_name(row->driver->name);
       json["DriverOpts"] = row->driver->options;
@@ -130,7 +135,7 @@ asio::awaitable<Status> record_pruned_volumes(Context& context, const Request&, 
 }
 
 const Routes kVolumeRecordRoutes = {
-    {"GET", "/skep/v1/volume-records", &list_route<select_records>, Role::read, Fresh::preferred},
+    {"GET", "/skep/v1/volume-records", &list_route<select_records>, kStackRead, Fresh::preferred},
     {"DELETE", "/skep/v1/volume-records", &forget_record, Role::admin, Fresh::required},
 };
 

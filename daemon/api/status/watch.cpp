@@ -1,6 +1,6 @@
 // GET /skep/v1/status, and GET /skep/v1/watch, which streams the cluster's changes.
 //
-// All watching clients share one ClusterFeed, which exists only while any is connected. When the
+// All watching clients of one scope share a ClusterFeed, which exists only while any is connected. When the
 // store changes, the feed takes a snapshot and prints the difference once for all clients. It then
 // sleeps several times as long as that work took, so a large, busy cluster delays the updates
 // instead of overloading its manager. A client that falls behind is sent a full snapshot again, so
@@ -12,12 +12,14 @@
 #include <deque>
 #include <nlohmann/json.hpp>
 
+#include "core/base/text.hpp"
 #include "core/status/status.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/metrics/families.hpp"
 #include "daemon/api/remote/node_client.hpp"
 #include "daemon/api/status/cluster_snapshot.hpp"
+#include "daemon/api/status/facts.hpp"
 #include "daemon/base/async/signal.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/async/spawn.hpp"
@@ -27,7 +29,7 @@
 namespace skep::status {
 // A field that an older node doesn't send gets its default.
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(NodeHealth, disk_percent, disk_error, drift,
-                                                network_error, driver_error, bundled)
+                                                network_error, driver_error, bundled, port_error)
 }  // namespace skep::status
 
 namespace skep::api {
@@ -73,6 +75,9 @@ Answer own_node_health(Context& context, const Request&, Exchange&) {
     if (node_health.driver_error.empty() && driver.needed && !driver.is_up())
       node_health.driver_error = driver.state.name + " isn't ready; see `skep plugin ls` there";
   }
+  for (const auto& [setting, error] : context.shared.port_errors) {
+    if (!error.empty()) node_health.port_error = error;
+  }
   // If skep was installed from its release archive, the installer has set SKEP_BUNDLED to the
   // archive's programs that this node uses, such as "runc 1.1.5, tini 0.19.0".
   if (const char* bundled = std::getenv("SKEP_BUNDLED")) node_health.bundled = bundled;
@@ -113,15 +118,15 @@ asio::awaitable<Result<HealthByNode>> gather_node_health(Context& context, Role 
   co_return all;
 }
 
-// Collects the facts for which other nodes must be asked. The rules of gather_node_health() apply.
+}  // namespace
+
 asio::awaitable<Result<status::Facts>> gather_facts(Context& context, Role role) {
   status::Facts facts{};
+  if (context.scope) co_return facts;
   SKEP_CO_TRY_ASSIGN(facts.node_health, co_await gather_node_health(context, role));
   if (context.control.leader()) facts.lost_images = co_await context.control.lost_images();
   co_return facts;
 }
-
-}  // namespace
 
 // --- the feed of cluster changes, which all clients of GET /skep/v1/watch share
 
@@ -162,6 +167,7 @@ asio::awaitable<Status> with_snapshot(Context& context, status::Facts facts,
   SKEP_CO_TRY(read.store());
   std::shared_ptr<const store::View> view = read.shared_store();
   facts.now = context.options.now();
+  facts.is_for_stacks = context.scope != nullptr;
   facts.leader = context.control.leader();
   const model::NodeId self = context.control.membership().node;
   const auto take = [&] {
@@ -202,7 +208,8 @@ FeedStep renew_node_health(Context& context, ClusterFeed& feed) {
   co_return kNodeHealthRestMin + kNodeHealthRestPerNode* std::ssize(feed.facts.node_health);
 }
 
-asio::awaitable<void> repeat_while_watched(Context& context, std::weak_ptr<ClusterFeed> watched,
+// It has a copy of the Context, because a scoped user's ends with the request.
+asio::awaitable<void> repeat_while_watched(Context context, std::weak_ptr<ClusterFeed> watched,
                                            FeedStep (*step)(Context&, ClusterFeed&)) {
   while (std::shared_ptr<ClusterFeed> feed = watched.lock()) {
     const Result<model::Nanoseconds> rest = co_await async::catching(step(context, *feed));
@@ -256,13 +263,21 @@ Answer watch_cluster(Context& context, const Request& request, Exchange& exchang
   // web UI is refused at three quarters. So tasks can't lock out the web UI, and read-only users
   // can't lock out an administrator.
   const long quarters = request.principal.role != Role::read ? 4 : request.login.empty() ? 2 : 3;
-  if (context.feed.use_count() >= kWatchersMax / 4 * quarters)
+  auto& feeds = context.shared.feeds;
+  std::erase_if(feeds, [](const auto& one) { return one.second.expired(); });
+  long watchers = 0;
+  for (const auto& one : feeds) watchers += one.second.use_count();
+  if (watchers >= kWatchersMax / 4 * (context.scope ? std::min(quarters, 3L) : quarters))
     co_return fail(
         ErrorKind::unavailable,
         "too many clients are watching this manager; close some, or use another manager");
-  std::shared_ptr<ClusterFeed> feed = context.feed.lock();
+  std::weak_ptr<ClusterFeed>& shared =
+      feeds[context.scope ? model::join(context.scope->stacks, " ") + "\n" +
+                                model::join(context.scope->grants, "\n")
+                          : ""];
+  std::shared_ptr<ClusterFeed> feed = shared.lock();
   if (!feed || !feed->state) {
-    context.feed = feed = std::make_shared<ClusterFeed>(context.loop.get_executor());
+    shared = feed = std::make_shared<ClusterFeed>(context.loop.get_executor());
     for (const auto step : {&renew_snapshot, &renew_node_health})
       async::spawn(context.loop.get_executor(), repeat_while_watched(context, feed, step));
   }
@@ -282,8 +297,8 @@ Answer cluster_status(Context& context, const Request& request, Exchange&) {
 }  // namespace
 
 const Routes kStatusRoutes = {
-    {"GET", "/skep/v1/watch", &watch_cluster, Role::read},
-    {"GET", "/skep/v1/status", &cluster_status, Role::read, Fresh::preferred},
+    {"GET", "/skep/v1/watch", &watch_cluster, kStackRead},
+    {"GET", "/skep/v1/status", &cluster_status, kStackRead, Fresh::preferred},
     {"GET", "/skep/v1/status/node", &own_node_health, Role::read},
 };
 

@@ -556,7 +556,10 @@ void Dispatcher::on_applied(const store::Applied& applied) {
     if (queue_.leading()) log(change);
     if (std::holds_alternative<store::Replaced<model::Service>>(change)) image_keys_.reset();
     if (const auto* cluster = std::get_if<store::Replaced<model::Cluster>>(&change)) {
-      if (changes_trust(*cluster)) tell_all(&Session::node_changed);
+      const auto& [before, after] = *cluster;
+      if (changes_trust(*cluster) ||
+          (before && after && before->spec.metrics_port != after->spec.metrics_port))
+        tell_all(&Session::node_changed);
     }
     if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
       on_node_changed(*node);

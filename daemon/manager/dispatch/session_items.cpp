@@ -45,6 +45,8 @@ std::string SessionItems::next(Session& session, size_t session_count) {
   }
   if (std::exchange(session.managers_dirty, false)) add_managers(&item, session.node);
   add_trust(&item, session, session_count);
+  if (const store::Row<model::Cluster> cluster = queue_.store().cluster())
+    item.set_metrics_port(static_cast<uint32_t>(cluster->spec.metrics_port.value_or(0)));
   return item.SerializeAsString();
 }
 

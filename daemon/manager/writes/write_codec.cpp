@@ -102,6 +102,13 @@ void fields(auto& visit, Is<AddUser> auto& value) {
   SKEP_FIELD_AS(added.root_key_pem, root_key_pem);
 }
 
+void fields(auto& visit, Is<ChangeScope> auto& value) {
+  SKEP_FIELD_AS(change.user, user);
+  SKEP_FIELD_AS(change.scope.stacks, stacks);
+  SKEP_FIELD_AS(change.scope.grants, grants);
+  SKEP_FIELD_AS(change.revokes, revokes);
+}
+
 void fields(auto& visit, Is<EndVolumeLease> auto& value) {
   visit(OrNone{value.id}, SKEP_WIRE(id));
   visit(OrNone{value.moved_to}, SKEP_WIRE(node));
@@ -204,6 +211,7 @@ void fields(auto& visit, Is<Write> auto& value) {
   SKEP_WRITE(RemoveNetwork, remove_network, write);
   SKEP_WRITE(AddUser, add_user, write);
   SKEP_WRITE(RemoveUser, remove_user, write.name);
+  SKEP_WRITE(ChangeScope, change_scope, write);
   SKEP_WRITE(AddImage, add_image, FromModel{write.image});
   SKEP_WRITE(RemoveImage, remove_image, write);
   SKEP_WRITE(LeaseVolumes, lease_volumes, FromModel{write.lease});

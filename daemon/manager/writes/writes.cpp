@@ -190,6 +190,9 @@ struct Performer {
   Result<std::string> operator()(const RemoveUser& write) {
     return nothing(requests::remove_user(draft, write.name));
   }
+  Result<std::string> operator()(const ChangeScope& write) {
+    return nothing(requests::change_scope(draft, write.change));
+  }
   Result<std::string> operator()(const AddImage& write) {
     return nothing(requests::add_stored_image(draft, write.image));
   }

@@ -101,6 +101,9 @@ struct AddUser {
 struct RemoveUser {
   std::string name;
 };
+struct ChangeScope {
+  requests::ScopeChange change;
+};
 struct AddImage {
   model::StoredImage image;
 };
@@ -148,10 +151,11 @@ struct LeaveGroup {
   , CreateFile<model::Type>, UpdateFile<model::Type>, RemoveFile<model::Type>
 using Write =
     std::variant<UpdateCluster, UpdateNode, RemoveNode, CreateService, UpdateService, RemoveService,
-                 AdmitNode, JoinGroup, LeaveGroup, AddUser, RemoveUser, AddImage, RemoveImage,
-                 model::VolumeChange, LeaseVolumes, EndVolumeLease, ClaimVolume, model::StackChange,
-                 model::FeatureRequest, model::VolumeNews, PromoteCanary, RebalanceService, RunJob,
-                 RollbackService, CreateNetwork, RemoveNetwork SKEP_FILE_KINDS(SKEP_FILE_WRITES)>;
+                 AdmitNode, JoinGroup, LeaveGroup, AddUser, RemoveUser, ChangeScope, AddImage,
+                 RemoveImage, model::VolumeChange, LeaseVolumes, EndVolumeLease, ClaimVolume,
+                 model::StackChange, model::FeatureRequest, model::VolumeNews, PromoteCanary,
+                 RebalanceService, RunJob, RollbackService, CreateNetwork,
+                 RemoveNetwork SKEP_FILE_KINDS(SKEP_FILE_WRITES)>;
 #undef SKEP_FILE_WRITES
 
 // What the leader knows about the raft members, beyond what the store records.

@@ -122,7 +122,7 @@ api::Answer get_room(api::Context& context, const api::Request&, api::Exchange&)
     if (statvfs(folder.c_str(), &disk) != 0) return fail_errno("can't measure " + folder);
     return {};
   };
-  SKEP_CO_TRY(co_await context.kernel_reads.run(measure));
+  SKEP_CO_TRY(co_await context.shared.kernel_reads.run(measure));
   const uint64_t free = disk.f_bavail * disk.f_frsize;
   const uint64_t reserve = archiver::spool_reserve(disk.f_blocks * disk.f_frsize);
   co_return api::Response::json(Json{{"Bytes", free - std::min(free, reserve)}}.dump());

@@ -217,8 +217,8 @@ JobAnswer carry_out(Context& context, JobRequest request, Exchange& client) {
   if (request.action == Action::ls) co_return co_await attend_job(context, job, &client);
   const auto busy = fail(ErrorKind::busy,
                          "a backup, a check or a restore is running; try again when it has ended");
-  if (context.feature_locks.is_held(kTurn)) co_return busy;
-  const async::NameLocks::Guard turn = co_await context.feature_locks.hold(kTurn);
+  if (context.shared.feature_locks.is_held(kTurn)) co_return busy;
+  const async::NameLocks::Guard turn = co_await context.shared.feature_locks.hold(kTurn);
   if (request.action == Action::restore) co_return co_await attend_job(context, job, &client);
   SKEP_CO_TRY_ASSIGN(model::Backups state, stored_backups(context));
   if (state.running_on) co_return busy;
@@ -241,7 +241,7 @@ JobAnswer carry_out(Context& context, JobRequest request, Exchange& client) {
 asio::awaitable<model::Nanoseconds> look_at_schedule(Context& context) {
   const store::View* store = context.control.store();
   const bool is_on = store && store->cluster() && !store->cluster()->backups.location.empty();
-  if (!is_on || context.feature_locks.is_held(kTurn)) co_return kScheduleWaitMax;
+  if (!is_on || context.shared.feature_locks.is_held(kTurn)) co_return kScheduleWaitMax;
   if (!context.control.leader()) co_return kRetryDelay;
   const Observer observer{context.control.membership().node, context.control.leader(),
                           context.options.now(), &base::find_time_zone};
@@ -252,7 +252,7 @@ asio::awaitable<model::Nanoseconds> look_at_schedule(Context& context) {
   }
   // A write that fails is tried again in the next call, and make_backup() stores its own outcome.
   if (next.running_on == observer.self) {
-    const async::NameLocks::Guard turn = co_await context.feature_locks.hold(kTurn);
+    const async::NameLocks::Guard turn = co_await context.shared.feature_locks.hold(kTurn);
     std::ignore = co_await make_backup(context, next, nullptr);
   } else {
     std::ignore = co_await store_backups(context, next);

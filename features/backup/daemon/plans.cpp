@@ -68,7 +68,7 @@ asio::awaitable<Status> make_writes(api::Context& context, api::Exchange& exchan
   RestorePlan& plan = merge.plan;
   for (const model::StoredImage& image : std::exchange(plan.images, {})) {
     const Result<model::StoredImage> pushed =
-        co_await api::while_connected(exchange, context.control.push_image(image));
+        co_await api::while_connected(exchange, context.control.push_image(image, std::nullopt));
     // A partial backup may lack an image, which must not hold up the other services.
     if (!pushed && pushed.error().kind != ErrorKind::not_found) co_return fail(pushed.error());
     if (pushed) plan.images.push_back(image);

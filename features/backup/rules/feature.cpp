@@ -20,15 +20,16 @@ std::string assess_backups(const store::View& view, model::WallTime now,
                            std::vector<status::Problem>& problems) {
   if (!view.cluster()) return "";
   const model::Backups& state = view.cluster()->backups;
-  const auto warn = [&](const std::string& what, const std::string& why) {
-    problems.push_back({.what = what, .why = why});
+  const auto warn = [&](std::string_view topic, const std::string& what, const std::string& why) {
+    problems.push_back({.what = what, .why = why, .topic = topic});
   };
   view.each<model::VolumeLease>([&](const store::Row<model::VolumeLease>& lease) {
-    if (lease->lasting) warn("a restore is unfinished", unfinished_restore_advice(lease->purpose));
+    if (lease->lasting)
+      warn("restore", "a restore is unfinished", unfinished_restore_advice(lease->purpose));
   });
   const std::vector<Holding> all = holdings(view);
   if (const std::vector<std::string> names = uncovered(view, all); !names.empty()) {
-    warn("no backup covers " + first_of(names),
+    warn("coverage", "no backup covers " + first_of(names),
          state.location.empty()
              ? "the label skep.backup has no effect until you run `skep backup init`"
              : "`skep backup volumes` lists the data; give its service the label "
@@ -48,19 +49,19 @@ std::string assess_backups(const store::View& view, model::WallTime now,
       slow.push_back(one.item.title());
   }
   if (!lost.empty()) {
-    warn("the data of " + first_of(lost) + " is lost",
+    warn("loss", "the data of " + first_of(lost) + " is lost",
          "backups keep its last copy until you restore it, or run `skep volume forget " + lost[0] +
              "`");
   }
   if (!slow.empty()) {
     warn(
-        "a backup pauses the users of " + first_of(slow) + " for the whole upload",
+        "pause", "a backup pauses the users of " + first_of(slow) + " for the whole upload",
         "the node has no room for a staging copy; free some space there, or use skep.backup=exec:");
   }
   if (const std::string why = last_failure(state); !why.empty())
-    warn("the last backup failed", why);
+    warn("runs", "the last backup failed", why);
   if (const std::string why = why_overdue(state, now); !why.empty())
-    warn("a backup is overdue", why);
+    warn("runs", "a backup is overdue", why);
   const std::string minute = second_text(state.succeeded_at).substr(0, 16);
   return (state.succeeded_at ? "the last complete one is from " + minute + " UTC"
                              : "none is complete yet") +

@@ -8,6 +8,7 @@
 #include "core/rules/image_reference.hpp"
 #include "daemon/api/handler/json_text.hpp"
 #include "features/https/daemon/site_keys.hpp"
+#include "features/https/rules/certificates.hpp"
 #include "features/https/rules/dns_orders.hpp"
 #include "features/https/rules/names.hpp"
 #include "features/https/rules/requests.hpp"
@@ -57,14 +58,21 @@ nlohmann::json access_json(const std::vector<Location>& locations) {
   return json;
 }
 
-std::string https_json(const store::View& view, model::WallTime now) {
+// `seen` is the user's view. A scoped user gets only the names of its own services, and no settings.
+std::string https_json(const store::View& view, const store::View& seen, model::WallTime now) {
+  const bool is_scoped = &seen != &view;
   nlohmann::json json = {{"PrivateCA", view.cluster()->https_keys.root_pem},
                          {"Names", nlohmann::json::array()}};
-  each_https_setting(view.cluster()->https,
+  each_https_setting(seen.cluster()->https,
                      [&](const char* key, const auto& value) { json["Settings"][key] = value; });
-  const store::Row<model::Service> fallback = fallback_service(view);
+  const store::Row<model::Service> fallback = fallback_service(seen);
   json["Fallback"] = fallback ? fallback->name : "";
-  for (const NameState& one : name_states(view, now)) {
+  for (NameState& one : name_states(view, now)) {
+    const auto is_hidden = [&](const Route& to) { return !seen.service(to.service->id); };
+    if (is_scoped && (one.routes.empty() || std::ranges::any_of(one.routes, is_hidden))) continue;
+    // The proxy's own trouble may be another stack's port or name.
+    if (is_scoped && !one.problem.empty() && !proxy_problem(view).empty())
+      one.problem = "the proxy doesn't work; ask an administrator to look at `skep status`";
     nlohmann::json& row = json["Names"].emplace_back();
     row = {{"Name", one.name},       {"Issuer", one.issuer}, {"State", std::string(one.state)},
            {"Problem", one.problem}, {"ExpiresAt", nullptr}, {"Routes", nlohmann::json::array()}};
@@ -80,7 +88,8 @@ std::string https_json(const store::View& view, model::WallTime now) {
 
 Answer show_https(Context& context, const Request&, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, api::need_store(context));
-  co_return Response::json(https_json(*store, context.options.now()));
+  co_return Response::json(
+      https_json(**api::need_whole_store(context), *store, context.options.now()));
 }
 
 Result<model::HttpsChange> https_setup(const model::Cluster& cluster, const Request& request) {
@@ -181,7 +190,7 @@ Answer change_https(Context& context, const Request& request, Exchange&) {
 }  // namespace
 
 const api::Routes kApiRoutes = {
-    {"GET", "/skep/v1/https", &show_https, Role::read, Fresh::preferred},
+    {"GET", "/skep/v1/https", &show_https, api::kStackRead, Fresh::preferred},
     {"POST", "/skep/v1/https/settings", &set_up_https, Role::admin, Fresh::required},
     {"POST", "/skep/v1/https/rotate", &change_https<https_rotate>, Role::admin},
     {"POST", "/skep/v1/https/certificates", &change_https<https_import>, Role::admin},

@@ -10,6 +10,7 @@
 #include "core/base/time_text.hpp"
 #include "core/rules/allowed_clients.hpp"
 #include "core/rules/features.hpp"
+#include "core/rules/scopes.hpp"
 #include "core/status/status.hpp"
 #include "features/https/rules/names.hpp"
 #include "features/https/rules/proxy.hpp"
@@ -69,7 +70,8 @@ void assess_setup(const store::View& view, std::vector<status::Problem>& problem
     problems.push_back(
         {.level = status::Level::warning,
          .what = "the former ACME account is still active",
-         .why = "the leader goes on asking the CA to deactivate it; its log has the answers"});
+         .why = "the leader goes on asking the CA to deactivate it; its log has the answers",
+         .topic = "account"});
   if (cluster->https.trusted.empty()) return;
   const auto ranges = model::parse_client_ranges(model::join(cluster->https.trusted, ","));
   const store::Row<model::Node> node = view.first<model::Node>([&](const model::Node& one) {
@@ -87,6 +89,28 @@ Status admit_site(const store::View& view, const model::ServiceSpec& spec,
                   const std::set<std::string>& changing) {
   SKEP_TRY(check_routes(view, spec, changing));
   return check_rules(view, spec, changing);
+}
+
+constexpr model::GrantKind kNameGrant{"https", "serve the name to all visitors"};
+
+void add_site_needs(const store::View& view, const model::ServiceSpec& spec,
+                    const std::set<std::string>& own, std::vector<model::Need>& needs) {
+  const std::vector<HttpsRoute> wanted = routes_in(spec.labels);
+  if (wanted.empty()) return;
+  std::set<std::string> taken;
+  for (const Route& route : routes(view)) {
+    if (view.spec_of(*route.service)->owner != spec.owner) taken.insert(route.host);
+  }
+  for (const HttpsRoute& route : wanted)
+    needs.push_back({"https:" + route.host, taken.contains(route.host)});
+  for (const Rule& rule : rules_in(spec.labels)) {
+    SiteRules parsed;
+    if (!apply_rule(rule, spec, wanted.front(), parsed)) continue;  // the spec will be refused
+    const std::string& login = parsed.access.login.name;
+    // Such a name may mean another stack's service, now or once this stack's own is removed.
+    if (login.find('_') != login.npos && !own.contains(login))
+      needs.push_back({"service:" + login});
+  }
 }
 
 // Lists the names whose certificates end first. Empty if no service has a name.
@@ -111,7 +135,8 @@ std::string assess_names(const store::View& view, model::WallTime now,
     problems.push_back({.level = expired ? status::Level::critical : status::Level::warning,
                         .subject = {"service", service.id.str(), service.name},
                         .what = one.name + what,
-                        .why = one.problem});
+                        .why = one.problem,
+                        .topic = one.is_failing && !expired ? status::kTasksTopic : ""});
   }
   assess_setup(view, problems);
   return count > kNamesShownMax ? fmt::format("{} and {} more", text, count - kNamesShownMax)
@@ -165,6 +190,8 @@ constinit const model::FeatureRules kRules = {
     .name = "https",
     .labels = kLabels,
     .admit_service = &admit_site,
+    .grant_kind = &kNameGrant,
+    .add_needs = &add_site_needs,
     .amend_rollback = &keep_protection,
     .warn = &warn_of_open_site,
     .make_module = &make_proxy_module,

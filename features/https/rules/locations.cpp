@@ -31,8 +31,11 @@ bool may_ask(const model::ServiceSpec& site, const model::ServiceSpec& login, ui
 void find_login(const store::View& view, const model::ServiceSpec& site, Location& here) {
   LoginService& wanted = here.rules.access.login;
   store::Row<model::Service> found = view.service_by_name(wanted.stack + "_" + wanted.name);
-  if (!found || model::stack_name(view.spec_of(*found)->labels) != wanted.stack)
-    found = view.service_by_name(wanted.name);
+  if (!found || model::stack_name(view.spec_of(*found)->labels) != wanted.stack) {
+    // Otherwise a stack's own short name could come to mean somebody else's service.
+    const bool is_full_name = wanted.stack.empty() || wanted.name.find('_') != std::string::npos;
+    found = is_full_name ? view.service_by_name(wanted.name) : nullptr;
+  }
   if (found == here.route.service && site.name != found->name) {
     wanted = {};  // its own pages, such as /oauth2, are where visitors log in
   } else if (!found || found->virtual_ips.empty()) {

@@ -210,6 +210,7 @@ std::vector<NameState> name_states(const store::View& view, model::WallTime now)
     NameState& one = *std::ranges::lower_bound(names, at.route.host, {}, &NameState::name);
     if (one.problem.empty() || !at.problem.empty()) one.problem = location_problem(view, at);
     one.is_applied = are_current;
+    one.is_failing |= std::ranges::count(view.cluster()->failing_sites, at.route.service->name) > 0;
     one.locations.push_back(std::move(at));
   }
   view.each<model::Certificate>([&](const store::Row<model::Certificate>& one) {

@@ -15,6 +15,7 @@ struct NameState {
   std::string problem{};               // a sentence; empty if all is well, or just takes a moment
   std::vector<Location> locations{};
   bool is_applied = false;  // every proxy on a node that is up has read the stored routes and rules
+  bool is_failing = false;  // the last requests to one of its services have all failed
 };
 
 // The names that services have, and those of the imported certificates that serve none; sorted.

@@ -43,13 +43,13 @@ api::Answer create_copy(api::Context& context, const api::Request& request, api:
       "-run-" + model::ServiceId{base::RandomIds().next()}.str().substr(1, 6);
   SKEP_CO_TRY_ASSIGN(const model::ServiceSpec copy, copy_for(*store, *service, process, suffix));
   manager::CreateService create{copy};
-  SKEP_CO_TRY_ASSIGN(const std::string id, co_await context.control.write(std::move(create)));
+  SKEP_CO_TRY_ASSIGN(const std::string id, co_await api::write(context, std::move(create)));
   co_return api::Response::json(api::json_text(nlohmann::json{{"ID", id}}), 201)
       .about("service", copy.name);
 }
 
 const api::Routes kRoutes = {
-    {"POST", "/skep/v1/services/{id}/one-off", &create_copy, model::Role::deploy,
+    {"POST", "/skep/v1/services/{id}/one-off", &create_copy, api::kStackDeploy,
      api::Fresh::required},
 };
 

@@ -96,7 +96,8 @@ Result<model::ServiceSpec> copy_for(const store::View& view, const model::Servic
       .name = service.name.substr(0, model::kNameLengthMax - suffix.size()) + suffix,
       .labels = {{std::string(model::kAttendedLabel), service.name}},
       .task = source->task,
-      .mode = model::Replicated{1}};
+      .mode = model::Replicated{1},
+      .owner = source->owner};
   for (const std::string_view name : kCopiedLabels) {
     if (const auto label = source->labels.find(std::string(name)); label != source->labels.end())
       copy.labels.insert(*label);

@@ -27,11 +27,7 @@ def certificate_of(name):
 def web():
     """Adds the users ann and bob. Returns the container of a service of bob's."""
     WORK.mkdir()
-    node1.skep("user add ann --role read -o", WORK / "ann.tar", fails="has no TCP listener")
-    for node in (node1, node2):
-        node.configure("api", 'listen = "0.0.0.0:2376"')
-        node.stop_skepd()
-        node.playground("start")
+    curl(f"{API}/_ping", fails="Couldn't connect|refused")  # the first user opens the port
     node1.promote(node2)
     for name, role in (("ann", "read"), ("bob", "deploy")):
         node1.skep(f"user add {name} --role {role} -o {WORK}/{name}.tar")
@@ -102,3 +98,6 @@ def test_a_removed_user_loses_its_streams_and_its_certificate():
     node1.skep("user add ann --role admin -o", WORK / "ann2.tar")
     as_user("ann", "ps", fails="the user of this certificate was removed")
     assert "web" in as_user("bob", "service ls")
+    node1.skep("user rm ann bob")
+    for node in node1, node2:
+        eventually(lambda: curl("-k", f"https://{node.address}:2376/_ping", fails="Couldn't connect|refused"))

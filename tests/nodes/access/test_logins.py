@@ -138,8 +138,8 @@ def test_a_code_works_once_and_a_login_survives_a_restart():
 def test_every_route_refuses_strangers_and_lower_roles():
     """Asking for a ticket checks the role without running the request. The unit tests pin each route's role."""
     sources = "".join(path.read_text() for path in (TREE / "daemon/api").rglob("*.cpp"))
-    routes = re.findall(r'\{"([A-Z]+)",\s+"(/\S*)",\s+&\S+\s+Role::(\w+)', sources.replace('" noun "', "secret"))
-    routes = [route for route in routes if route[1] not in ("/", "/ui/{name}", UI + "/login")]
+    routes = re.findall(r'\{"([A-Z]+)",\s+"(/\S*)",\s+&\S+\s+(?:Role::|kStack)(\w[a-z]+)', sources.replace('" noun "', "secret"))
+    routes = [(method, path, role.lower()) for method, path, role in routes if path not in ("/", "/ui/{name}", UI + "/login")]
     assert len(routes) > 120, len(routes)
     tokens = [log_in("--role " + role) for role in ROLES]
     shared = http.client.HTTPConnection("127.0.0.1", port, timeout=30)  # as by the tabs of a browser

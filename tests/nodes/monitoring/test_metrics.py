@@ -44,8 +44,14 @@ def becomes(wanted, *series):
 
 def test_the_port_is_off_by_default_and_serves_only_metrics():
     assert get(node1.address, PORT) == "ConnectionRefusedError", "the port by default"
-    node1.configure("metrics", f'listen = "0.0.0.0:{PORT}"')
-    node1.restart()
+    node1.skep(f"swarm update --metrics-port {PORT}")
+    eventually(lambda: get(node2.address, PORT) != "ConnectionRefusedError")
+    node1.skep(f"service create -d -p {PORT}:80 busybox", fails="the cluster uses it for its metrics")
+    node1.skep("swarm update --metrics-port 2377", fails="port 2377 is reserved")
+    node1.skep("swarm update --metrics-port 0")
+    eventually(lambda: get(node2.address, PORT), "ConnectionRefusedError")
+    node1.skep(f"swarm update --metrics-port {PORT}")
+    eventually(lambda: get(node1.address, PORT) != "ConnectionRefusedError")
     becomes([2], 1, "skep_sessions")
     others = ("/", "/_ping", "/services", f"/skep/v1/nodes/{node2.name}/engine/metrics")
     assert [port_status(path) for path in PATHS + others] == [200] * 2 + [404] * 4, "statuses"

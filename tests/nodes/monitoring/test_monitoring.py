@@ -75,10 +75,8 @@ def prometheus():
 def deployed(marked_cluster):
     follow("Check the cluster")
     node2.use_small_disk("100m")
-    for node in all_nodes():
-        node.configure("metrics", 'listen = "0.0.0.0:9323"')
-        node.restart()
     wait_for_nodes()
+    follow("Open the metrics port")
     shutil.copytree(SHIPPED, COPY)
     in_copy("promtool check config prometheus.yml")
     in_copy(r"sed -Ei 's/(_interval|for): [0-9]+[sm]$/\1: 3s/' prometheus.yml alerts.yml")

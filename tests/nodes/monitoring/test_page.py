@@ -390,6 +390,22 @@ def test_the_manager_lends_a_file_neither_its_disk_nor_its_variables():
         assert "the body must be" in node1.api.call("POST", "/skep/v1/compose", body)[1]["message"], body
 
 
+def test_a_user_of_one_stack_has_its_views_and_no_other_service(page, tmp_path):
+    node1.skep("stack deploy -q -c - mine", input="services: {app: {image: 'httpd:2.4.34', stop_signal: KILL}}")
+    node1.skep(f"user add ci --role deploy --stack mine -o {tmp_path}/ci")
+    page.log_in(link("--user", "ci"))
+    for view, text in (("", "mine"), ("stacks/mine", "app"), ("stacks/mine/history", "deploy"), ("services/mine_app", "mine_app.1"),
+                       ("nodes/node1", "leader"), ("events", "mine_app"), ("services", "mine_app")):
+        page.go(view)
+        page.sees(text, "main")
+        assert not re.search(r"\bweb\b|needs the role", page.text()), view
+    page.go("services/mine_app/terminal")
+    open_shell(page)
+    page.log_in(link())
+    node1.skep("stack rm mine")
+    node1.skep("user rm ci")
+
+
 def test_a_role_that_may_not_is_told_so(page):
     create("bound", "--replicas 0 --mount type=bind,source=/etc,target=/host", "true")
     page.log_in(link("--role", "deploy"))

@@ -332,12 +332,9 @@ def test_a_folder_that_made_the_first_deploy_fail_can_be_refilled(project):
     assert "refill volume" in project.deploy("--refill bin")
 
 
-def test_from_another_machine_only_an_upload_needs_an_administrator(project, monkeypatch):
+def test_from_another_machine_the_role_deploy_uploads_and_refills(project, monkeypatch):
     monkeypatch.setenv("DOCKER_CONFIG", str(project.folder / "docker"))
     monkeypatch.chdir(project.folder)
-    node1.configure("api", 'listen = "0.0.0.0:2376"')
-    node1.restart()
-    node1.wait_for_managers(1)
     for role in ("admin", "deploy"):
         node1.skep(f"user add {role} --role {role} -o {role}.tar")
         run(DOCKER, "context", "import", role, f"{role}.tar")
@@ -348,12 +345,14 @@ def test_from_another_machine_only_an_upload_needs_an_administrator(project, mon
     project.write("data/a", "1")
     project.service("app", "./data:/data")
     project.deploy("--dry-run")
-    deploy("deploy", fails="can't upload ./data.*needs the role admin")
+    deploy("deploy")
     deploy("admin")
     project.run("app", "echo 3 >/data/a")
     project.write("data/a", "2")
     said = deploy("deploy")
     assert "hasn't arrived in ./data" in said and said.count("WARNING") == 1
+    deploy("deploy", "--refill", "./data")
+    assert project.run("app", "cat /data/a") == ["2"]
     deploy("admin", "--refill", "data")
     assert project.run("app", "cat /data/a") == ["2"]
 

@@ -6,3 +6,7 @@ skep_suite(api_tests access_test.cpp api_world.cpp connection_test.cpp constrain
   refusals_test.cpp networks_test.cpp validate_test.cpp volumes_test.cpp
   LINK skep_api skep_daemon_features skep_async skep_storage skep_docker_json skep_codec skep_model
   TEST unit-api)
+add_executable(list_routes list_routes.cpp)
+target_link_libraries(list_routes PRIVATE skep_api skep_daemon_features)
+set(SKEP_HEADERS daemon)
+skep_warnings(list_routes)

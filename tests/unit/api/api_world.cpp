@@ -76,7 +76,8 @@ class FakeControl final : public manager::Control {
     if (!cluster_.open_tunnel) co_return fail(not_here());
     co_return cluster_.open_tunnel(node);
   }
-  asio::awaitable<Result<model::StoredImage>> push_image(model::StoredImage) override {
+  asio::awaitable<Result<model::StoredImage>> push_image(model::StoredImage,
+                                                         std::optional<manager::Digests>) override {
     co_return fail(not_here());
   }
   asio::awaitable<manager::ImageCopies> image_copies() override {
@@ -85,7 +86,7 @@ class FakeControl final : public manager::Control {
   asio::awaitable<std::set<std::string>> lost_images() override {
     co_return std::set<std::string>();
   }
-  asio::awaitable<Result<std::vector<std::string>>> stored_blobs() override {
+  asio::awaitable<Result<manager::Digests>> stored_blobs(manager::Digests) override {
     co_return fail(not_here());
   }
   void serve_tunnels(transport::TunnelHandler) override {}
@@ -363,8 +364,9 @@ struct ApiWorld::Node {
         log(loop, control, events, options.now),
         reads(loop.get_executor()),
         page(loop, control, options, dispatcher),
-        context{loop, control, containers, images,     world.volumes, networks, *drivers,
-                log,  reads,   options,    standalone, access,        copies,   page} {}
+        shared(loop),
+        context{loop,  control, containers, images, world.volumes, networks, *drivers, log,
+                reads, options, standalone, access, copies,        page,     shared} {}
 
   Options options = options_of_test();
   FakeControl control;
@@ -380,6 +382,7 @@ struct ApiWorld::Node {
   ReadPool reads;
   Dispatcher dispatcher;
   Page page;
+  SharedState shared;
   Context context;
   NoExchange exchange;
 };

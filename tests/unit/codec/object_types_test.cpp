@@ -202,7 +202,8 @@ TEST_CASE("news of a volume round-trips with its record") {
                          true,
                          VolumeDriverConfig{"disk", {{"a", "b"}}},
                          {{"a", "b"}},
-                         {mount}}};
+                         {mount},
+                         "shop"}};
   survives<proto::VolumeNews>(news);
   sample_is_full<proto::VolumeNews>(news);
 }

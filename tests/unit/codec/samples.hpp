@@ -30,6 +30,7 @@ inline model::Cluster cluster() {
   c.spec.encrypt_networks = true;
   c.spec.network_key_generation = 2;
   c.spec.hold_feature_level = true;
+  c.spec.metrics_port = 9323;
   c.ca_certificate_pem = "cert";
   c.ca_key_pem = "key";
   c.worker_token = "SWMTKN-1-w";
@@ -43,6 +44,8 @@ inline model::Cluster cluster() {
   c.last_published_port = 30002;
   c.root_rotation = model::RootRotation{"root", "its key", "crossed", {"name", "spki"}, "w2", "m2"};
   c.users = {{"alice", model::Role::deploy, "digest", {98}}};
+  c.users[0].scope = {{"shop"}, {"port:80"}};
+  c.users[0].address = "cluster.test";
   c.user_root_pem = "users' root";
   c.user_root_key_pem = "users' key";
   c.https = {"https://ca.test",
@@ -70,6 +73,11 @@ inline model::Cluster cluster() {
   c.backups.substitutes = {{"old", "new"}};
   const model::PlatformManifest manifest{"amd64", "sha256:b", "manifest", 3};
   c.images = {{"docker.io/library/app:1", "sha256:a", "index", 1, 2, {manifest}, {97}, true, "c"}};
+  c.images[0].owner = "shop";
+  const model::Incident incident{"node/1/down", true, "node1 is down", "skep status", {5}};
+  const model::Receiver receiver{
+      "mail", model::Receiver::Format::mail, "smtp://a", "a@b", {"c@d"}, 1, "no"};
+  c.notifications = {2, {receiver}, model::Nanoseconds(3), {incident}, {{4, incident, {6}}}, 4};
   c.unlock_key = "SWMKEY-1-k";
   c.feature_level = model::kNewestFeatureLevel;
   return c;
@@ -219,6 +227,7 @@ inline model::ServiceSpec service_spec() {
                                    0.5,
                                    model::UpdateOrder::start_first};
   s.endpoint = model::EndpointSpec{model::EndpointMode::dnsrr, {kPort}};
+  s.owner = "shop";
   s.as_given = {{"/UpdateConfig/Delay", "0"}};
   return s;
 }
@@ -297,13 +306,16 @@ inline model::Network network() {
   spec.more_subnets.push_back(
       {{{0x0a000200}, 24}, {{0x0a000280}, 25}, {0x0a000201}, {{"router", "10.0.2.9"}}});
   spec.internal = true;
+  spec.owner = "shop";
   return {{{15, 16}}, kMeta,        spec,
           true,       subnet,       spec.gateway,
           4097,       {0x0a000185}, model::NetworkScope::swarm};
 }
 
 inline model::Config config() {
-  return {{{22, 23}}, kMeta, {"site.conf", {{"a", "b"}}, std::string("x\0\xff", 3), "golang"}};
+  model::FileSpec spec{"site.conf", {{"a", "b"}}, std::string("x\0\xff", 3), "golang"};
+  spec.owner = "shop";
+  return {{{22, 23}}, kMeta, spec};
 }
 
 }  // namespace skep::samples

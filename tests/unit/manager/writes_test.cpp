@@ -116,6 +116,7 @@ TEST_CASE("every write round-trips through the wire format") {
       LeaveGroup{id},
       AddUser{{{"alice", model::Role::admin, "digest", {7}}, "root", "key"}},
       RemoveUser{"alice"},
+      ChangeScope{{"alice", {{"shop"}, {"port:80"}}, true}},
       AddImage{{.name = "app:1", .digest = "sha256:a", .size = 5}},
       RemoveImage{"app:1", true},
       model::VolumeChange{model::VolumeChange::Kind::snapshot, {{1, 2}}, 3, {"data", "rbd"}, "s1"},

@@ -7,7 +7,8 @@ import { redraw } from "./redraw";
 
 const ROLES = ["read", "deploy", "admin"] as const;
 export type Role = (typeof ROLES)[number];
-type Login = { Token: string; User: string; Role: Role };
+/** `Stacks` is there if the user is limited to some stacks. */
+type Login = { Token: string; User: string; Role: Role; Stacks?: string[] };
 
 const REQUEST_MS_MAX = 60_000;
 const tabs = new BroadcastChannel("login");

@@ -47,7 +47,7 @@ export interface Task {
 export interface Problem {
   Level: Level;
   Check: string;
-  Kind: "service" | "node" | "volume" | "cluster";
+  Kind: "service" | "node" | "volume" | "cluster" | "receiver";
   ID?: string;
   Name?: string;
   What: string;

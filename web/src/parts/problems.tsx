@@ -10,9 +10,9 @@ const PROBLEMS_SHOWN = 6; // each may ask a node for a log
 
 function addressOf({ Check, Kind, ID = "", Name = "" }: Problem): string {
   if (Check === "backups") return href("backups");
-  return { service: href("services", Name), node: href("nodes", ID), volume: href("volumes"), cluster: href("nodes") }[
-    Kind
-  ];
+  if (Kind === "receiver") return href("");
+  const pages = { service: href("services", Name), node: href("nodes", ID), volume: href("volumes") };
+  return Kind === "cluster" ? href("nodes") : pages[Kind];
 }
 
 /** Lists the problems. Renders nothing if there are none. */

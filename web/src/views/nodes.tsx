@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import { Actions } from "../actions/dialog";
 import { nodeActions } from "../actions/node";
+import { session } from "../api/client";
 import { cluster, knowsTasks, tasksOf } from "../api/cluster";
 import { useGet } from "../api/hooks";
 import type { Inspected, Node, NodeSpec } from "../api/types";
@@ -93,7 +94,7 @@ export function NodeView({ id, tab }: { id: string; tab: string }) {
   const summary = (
     <>
       <Problems problems={problemsOf(node.ID)} />
-      {node.State === "ready" && <Usage of="node" id={node.ID} />}
+      {node.State === "ready" && !session.login?.Stacks && <Usage of="node" id={node.ID} />}
       <TasksAndHistory
         tasks={tasksOf(node.ID)}
         command={`skep node ps ${node.ID}`}
@@ -111,8 +112,7 @@ export function NodeView({ id, tab }: { id: string; tab: string }) {
         current={tab}
         views={{
           summary,
-          volumes: <NodeVolumes node={node} />,
-          drivers: <NodeDrivers node={node} />,
+          ...(!session.login?.Stacks && { volumes: <NodeVolumes node={node} />, drivers: <NodeDrivers node={node} /> }),
           settings: <Settings node={node} />,
         }}
       />
