@@ -81,7 +81,7 @@ skep_library(skep_cli_import
 
 skep_library(skep_cli_machine
   SOURCES machine/add.cpp machine/archives.cpp machine/cluster.cpp machine/cluster_lock.cpp machine/commands.cpp
-    machine/facts.cpp machine/machine.cpp machine/plan.cpp machine/remove.cpp machine/rolling.cpp machine/safety.cpp
+    machine/facts.cpp machine/known_machines.cpp machine/machine.cpp machine/plan.cpp machine/remove.cpp machine/rolling.cpp machine/safety.cpp
   LINK skep_cli_commands PRIVATE_LINK nlohmann_json::nlohmann_json Threads::Threads)
 # The scripts that it runs on machines become constants.
 set(script_names Check Install Probe Survey)

@@ -6,10 +6,12 @@
 #include <fmt/core.h>
 
 #include <nlohmann/json.hpp>
+#include <random>
 
 #include "cli/client/contexts.hpp"
 #include "cli/clock.hpp"
 #include "cli/machine/commands.hpp"
+#include "cli/machine/known_machines.hpp"
 #include "cli/output/terminal.hpp"
 #include "core/base/time_text.hpp"
 
@@ -59,7 +61,17 @@ class Addition {
     SKEP_TRY_ASSIGN(swarm_, manager_->get("/swarm"));
     if (is_context_new_) SKEP_TRY(create_context());
     SKEP_TRY_ASSIGN(cluster_.nodes, read_nodes(*manager_));
-    SKEP_TRY(on_each(machines_, std::bind_front(&Addition::enter, this)));
+    std::vector<std::string> entered(machines_.size());
+    const Status all_entered = on_each(machines_, [&](Machine& machine, size_t index) -> Status {
+      SKEP_TRY(enter(machine, index));
+      entered[index] = machine.target().url();
+      return {};
+    });
+    std::erase(entered, "");
+    SKEP_TRY_ASSIGN(const Context context,
+                    is_context_new_ ? read_context(context_) : manager_->context());
+    SKEP_TRY(remember_machines(context, {entered.begin(), entered.end()}));
+    SKEP_TRY(all_entered);
     return finish();
   }
 
@@ -240,13 +252,18 @@ class Addition {
                         model::join(manager_addresses(), " and ") + " over TCP");
       }
     }
-    return machine.wait_until([&] { return record(machine, daemons_[index]); });
+    Status recorded;
+    SKEP_TRY(machine.wait_until([&] {
+      recorded = record(machine, daemons_[index]);
+      return !recorded && recorded.error().kind == ErrorKind::denied ? Status() : recorded;
+    }));
+    return recorded;  // waiting doesn't help an impostor
   }
 
   // Records the machine's ssh address in its node's spec, once the node is up. `skep machine
   // upgrade` and `reboot` later send the cluster's unlock key to the managers' recorded addresses.
-  // To keep the key from an impostor, a machine that claims to be a manager must know the manager
-  // join token, and a recorded address is never replaced.
+  // To keep the key from an impostor, the machine must prove that it is the node, even if that is only a
+  // worker now, and a recorded address is never replaced.
   Status record(Machine& machine, const Daemon& own) const {
     SKEP_TRY_ASSIGN(const Node node, read_node(*manager_, machine.facts().node));
     if (!is_up(node)) {
@@ -254,11 +271,13 @@ class Addition {
                   fmt::format("it isn't {} yet: open TCP {} between it and the managers",
                               node.is_ready ? "reachable" : "ready", kManagerPort));
     }
-    if (node.is_manager) {
-      SKEP_TRY_ASSIGN(const Json swarm, own.get("/swarm"));
-      if (text_at(swarm, "/JoinTokens/Manager") != text_at(swarm_, "/JoinTokens/Manager"))
-        return fail(ErrorKind::denied, "it can't prove that it is the manager " + node.name);
-    }
+    std::random_device random;
+    const std::string path =
+        fmt::format("/skep/v1/proof?challenge={}-{}-{}-{}", random(), random(), random(), random());
+    SKEP_TRY_ASSIGN(const Json claimed, own.get(path));
+    SKEP_TRY_ASSIGN(const Json proof, manager_->on_node(machine.facts().node).get(path));
+    if (text_at(proof, "/Proof").empty() || claimed != proof)
+      return fail(ErrorKind::denied, "it can't prove that it is the node " + node.name);
     if (node.ssh_target.empty()) {
       SKEP_TRY(set_node_field(*manager_, node.id, "SSHTarget", machine.target().str()));
     } else if (node.ssh_target != machine.target().str()) {

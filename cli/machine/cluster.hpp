@@ -22,16 +22,17 @@ Result<Health> read_health(const Daemon& manager);
 Status set_node_field(const Daemon& manager, const std::string& id, const char* field,
                       const std::string& value);
 
-// Returns the nodes with these names or ids, or all nodes if `names` is empty. The result is sorted
+// Returns the nodes with these names, ids or ssh targets, or all nodes if `names` is empty. The result is sorted
 // by in_safe_order(), which puts workers before managers and the leader last.
 Result<Nodes> select_nodes(const Daemon& manager, const std::vector<std::string>& names);
 
 // Logs in to each node's machine, reads its Facts, and checks that the machine really is that node.
-// Returns the machines in the order of `nodes`. Errors: precondition, with a line for each node
-// that fails.
-Result<Machines> reach_nodes(const Nodes& nodes, model::Nanoseconds timeout);
+// Returns the machines in the order of `nodes`. Logs in nowhere unless all are known machines of the
+// cluster of `context` (known_machines.hpp). Errors: precondition, with a line for each node that fails.
+Result<Machines> reach_nodes(const Context& context, const Nodes& nodes,
+                             model::Nanoseconds timeout);
 
-// Updates the daemon addresses stored in the CLI context `name`: adds those of the managers among
+// Updates the daemon addresses stored in the CLI context `name`: adds those of the known managers among
 // `nodes`, and removes those of the workers. Does nothing if skep didn't create the context, if the
 // context doesn't use ssh, or if no address would remain.
 Status refresh_context(const std::string& name, const Nodes& nodes);

@@ -8,6 +8,7 @@
 #include "cli/commands/stored_images.hpp"
 #include "cli/machine/cluster_lock.hpp"
 #include "cli/machine/commands.hpp"
+#include "cli/machine/known_machines.hpp"
 #include "cli/output/terminal.hpp"
 #include "cli/values.hpp"
 
@@ -62,12 +63,17 @@ Result<Daemon> lasting_manager(const Daemon& selected, const Nodes& all, const N
     SKEP_TRY(selected.stay_on_machine());  // a failover could choose a manager that is leaving
     return selected;
   }
+  SKEP_TRY_ASSIGN(const auto known, selected.context().and_then(&known_machines));
   for (const Node& node : all) {
-    if (node.is_reachable && !node.ssh_target.empty() && !find_node(leaving, node.id))
-      return Daemon{.host = "ssh://" + node.ssh_target};
+    const Result<SshTarget> target = SshTarget::parse(node.ssh_target);
+    if (node.is_reachable && target && known.contains(target->url()) &&
+        !find_node(leaving, node.id))
+      return Daemon{.host = target->url()};
   }
-  return fail(ErrorKind::precondition,
-              "no reachable manager with an ssh target would remain: promote another node first");
+  return fail(
+      ErrorKind::precondition,
+      "no reachable manager with an ssh target would remain that this computer knows: promote "
+      "another node first, or name one in `skep machine add`");
 }
 
 // Succeeds once the node holds no cluster volume, and runs only tasks of services with the label
@@ -222,7 +228,7 @@ Status remove_machines(const Daemon& selected, const Options& options, const Str
   SKEP_TRY_ASSIGN(all, select_nodes(selected, {}));
   if (last_node_of(all, nodes) != removal.last_node)
     return fail(ErrorKind::conflict, "the cluster's nodes have just changed: try again");
-  Result<Machines> machines = reach_nodes(nodes, options.timeout);
+  Result<Machines> machines = reach_nodes(removal.context, nodes, options.timeout);
   if (!machines) {
     return fail(
         machines.error().kind,
@@ -240,6 +246,7 @@ Status remove_machines(const Daemon& selected, const Options& options, const Str
   for (size_t i = 0; i < nodes.size(); ++i) {
     const Status removed = removal.remove((*machines)[i], nodes[i], lock);
     if (!removed) return refuse_if_any({removed.error().within(nodes[i].name).message});
+    SKEP_TRY(forget_machine((*machines)[i].target().url()));
     (*machines)[i].report("removed");
   }
   std::erase_if(all, [&](const Node& one) { return find_node(nodes, one.id) != nullptr; });

@@ -43,7 +43,8 @@ class Rolling {
 
   Status run(const Nodes& nodes) {
     SKEP_TRY(ask_for_key(nodes));
-    SKEP_TRY_ASSIGN(Machines machines, reach_nodes(nodes, options_.timeout));
+    SKEP_TRY_ASSIGN(const Context context, manager_.context());
+    SKEP_TRY_ASSIGN(Machines machines, reach_nodes(context, nodes, options_.timeout));
     SKEP_TRY_ASSIGN(start_, read_health(manager_));
     SKEP_TRY_ASSIGN(const Nodes all, read_nodes(manager_));
     Strings pending(nodes.size());  // each node's name, for as long as it needs a restart

@@ -10,6 +10,7 @@
 
 #include "cli/client/volume_data.hpp"
 #include "cli/values.hpp"
+#include "core/base/ids.hpp"
 #include "core/base/text.hpp"
 #include "core/rules/local_volumes.hpp"
 
@@ -56,6 +57,8 @@ Status keeps_quorum(const Nodes& nodes, const std::string& id) {
 Status is_same_node(const Node& node, const Facts& machine) {
   // A stopped or locked daemon doesn't report its node id, so also look for the id in the machine's
   // certificate.
+  if (!model::NodeId::parse(node.id))  // any certificate contains a short one
+    return fail(ErrorKind::precondition, "the manager has answered with a malformed id of a node");
   if (machine.node == node.id || machine.certificate.find(node.id) != std::string::npos) return {};
   if (node.is_absent && !machine.is_member()) return {};
   return fail(

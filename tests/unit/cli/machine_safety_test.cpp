@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/machine/safety.hpp"
+#include "core/base/ids.hpp"
 
 using namespace skep;
 using namespace skep::cli::machine;
@@ -70,9 +71,12 @@ TEST_CASE("a cluster is healthy once its tasks are back, and old problems count 
 
 TEST_CASE("an ssh target that now leads to another machine isn't touched") {
   Node node = nodes_of("w").front();
-  CHECK(is_same_node(node, {.state = "active", .node = "0"}));
+  node.id = "";  // a hostile manager's answer, which every certificate contains
+  CHECK_FALSE(is_same_node(node, {.state = "active", .node = "1", .certificate = "CN=1"}));
+  node.id = model::NodeId{{7, 7}}.str();
+  CHECK(is_same_node(node, {.state = "active", .node = node.id}));
   CHECK_FALSE(is_same_node(node, {.state = "active", .node = "1"}));
-  CHECK(is_same_node(node, {.state = "stopped", .certificate = "CN=0"}));
+  CHECK(is_same_node(node, {.state = "stopped", .certificate = "CN=" + node.id}));
   CHECK_FALSE(is_same_node(node, {}));
   node.is_absent = true;
   CHECK_FALSE(is_same_node(node, {.state = "locked", .certificate = "CN=1"}));
