@@ -38,6 +38,7 @@ nav:
   - Guides:
       - guides/deploy-compose.md
       - guides/one-off.md
+      - guides/ci.md
       - guides/https.md
       - guides/protect-a-page.md
       - guides/behind-cloudflare.md
@@ -54,6 +55,7 @@ nav:
       - guides/recipes.md
       - guides/machines.md
       - guides/install.md
+      - guides/notifications.md
       - guides/monitor.md
       - guides/back-up.md
       - guides/move-a-volume.md
@@ -79,7 +81,7 @@ nav:
       - Storage:
           [reference/volumes.md, reference/backups.md, reference/cluster-backups.md, reference/cluster-volumes.md, reference/ceph.md, reference/csi.md,
            reference/volume-plugins.md]
-      - Monitoring: [reference/status-checks.md, reference/logs.md, reference/metrics.md, reference/page.md]
+      - Monitoring: [reference/status-checks.md, reference/notifications.md, reference/logs.md, reference/metrics.md, reference/page.md]
       - Access and security: [reference/access.md, reference/api.md, reference/security.md]
       - Installation: [reference/machine.md, reference/archive.md]
       - reference/*.md

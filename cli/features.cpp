@@ -4,6 +4,7 @@
 
 #include "features/backup/feature.hpp"
 #include "features/https/feature.hpp"
+#include "features/notify/feature.hpp"
 #include "features/one_off/feature.hpp"
 
 namespace skep {
@@ -13,6 +14,7 @@ const std::vector<const CliFeature*>& cli_features() {
       &https::kCli,
       &backup::kCli,
       &one_off::kCli,
+      &notify::kCli,
   };
   return all;
 }

@@ -4,6 +4,7 @@
 
 #include "features/backup/feature.hpp"
 #include "features/https/feature.hpp"
+#include "features/notify/feature.hpp"
 #include "features/one_off/feature.hpp"
 
 namespace skep {
@@ -13,6 +14,7 @@ const std::vector<const DaemonFeature*>& daemon_features() {
       &https::kDaemon,
       &backup::kDaemon,
       &one_off::kDaemon,
+      &notify::kDaemon,
   };
   return all;
 }

@@ -3,6 +3,7 @@
 # it has one, become the program skep-NAME, which is installed beside the drivers for skepd to start.
 link_libraries(fmt::fmt)
 find_package(nlohmann_json REQUIRED)
+find_package(CURL 7.85 REQUIRED)  # for the jobs; one that doesn't call it doesn't load it
 if(SKEP_COVERAGE)
   add_compile_options(-fprofile-instr-generate -fcoverage-mapping)
 endif()
@@ -42,7 +43,7 @@ foreach(header ${headers})
   if(sources)
     set(SKEP_HEADERS ${cli_headers})
     list(REMOVE_ITEM sources ${folder}/job/main.cpp)
-    skep_library(skep_${name}_job SOURCES ${sources} LINK ${own_rules} ${cli_uses})
+    skep_library(skep_${name}_job SOURCES ${sources} LINK ${own_rules} ${cli_uses} CURL::libcurl)
     add_executable(skep-${name} ${folder}/job/main.cpp)
     target_link_libraries(skep-${name} PRIVATE skep_${name}_job)
     target_link_options(skep-${name} PRIVATE -Wl,--as-needed)

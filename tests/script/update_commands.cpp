@@ -28,7 +28,7 @@
 //   pass DURATION                      advances time
 //   leader                             another manager takes over
 //
-// volume_commands.hpp, https_command.hpp and status_command.hpp have more.
+// volume_commands.hpp and the files *_command.hpp have more.
 //
 // Each command answers with the state of the update and a line per slot, unless nothing changed. A
 // task is IMAGE@NODE and its state; "held" is desired READY, "stopping" desired SHUTDOWN. Tasks
@@ -48,6 +48,7 @@
 #include "core/rules/modes.hpp"
 #include "core/rules/project_folders.hpp"
 #include "tests/script/https_command.hpp"
+#include "tests/script/notify_command.hpp"
 #include "tests/script/status_command.hpp"
 #include "tests/script/transcript.hpp"
 #include "tests/script/volume_commands.hpp"
@@ -198,6 +199,7 @@ class UpdateScript {
     }
     if (!world_) return "error: `nodes N` comes first\n";
     if (verb == "https") return https_.run(*world_, words);
+    if (verb == "notify") return notify_.run(*world_, words);
     if (verb == "tasks") return history();
     if (verb == "claims") return claims();
     if (verb == "status") return show_status(*world_, words);
@@ -471,6 +473,7 @@ class UpdateScript {
   std::unique_ptr<test::World> world_;
   std::optional<VolumeScript> volumes_;
   HttpsScript https_;
+  NotifyScript notify_;
   model::ServiceId service_;
   std::string shown_;
 };

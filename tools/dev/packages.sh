@@ -66,6 +66,7 @@ the CSI plugin of the tests: python3-grpcio python3-protobuf e2fsprogs
 backups as stock tar reads and writes them: zstd
 skep over ssh, and the libraries of the unpacked sshd: openssh-client libwrap0
 certificates as a client reads them: openssl
+the workflows of the guide to CI: python3-yaml git
 a CA that speaks ACME: pebble
 the passwords of a site: apache2-utils
 encrypted networks on a kernel without WireGuard: wireguard-go
@@ -235,6 +236,14 @@ fetch_docker_client() {
 fetch_sshd() {
   unpack openssh-server sshd || echo "dev: can't fetch sshd; the tests that need it are skipped" >&2
   ! grep -qs libwtmpdb out/sshd/usr/lib/openssh/sshd-session || install_missing 'the unpacked sshd: libwtmpdb0'
+}
+
+# The same holds for port 25.
+fetch_mail_server() {
+  unpack exim4-daemon-light exim || echo "dev: can't fetch Exim; the tests that need it are skipped" >&2
+  local dane=libgnutls-dane0t64
+  [[ $system != "debian 12 "* ]] || dane=libgnutls-dane0
+  install_missing "the unpacked mail server: libidn12 libnsl2 $dane"
 }
 
 # fetch_firewalls PACKAGE...: for tests/support/nodes/firewalls.sh. Installing them would change this machine's firewall.

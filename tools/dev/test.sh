@@ -57,6 +57,7 @@ usual_tests() {
   begin_tests
   fetch_docker_client
   fetch_sshd
+  fetch_mail_server
   fetch_dockerd
   fetch_peer traefik traefik=3.7
   fetch_peer compose docker-compose
@@ -100,9 +101,10 @@ tests_without_root() {
 node_tests() {
   install_missing "$node_test_packages$client_packages"
   build_in_units
-  build "${programs[@]}" tests/support/fakes/{clock,disk,plugins,storage,tls}/all
+  build "${programs[@]}" list_routes tests/support/fakes/{clock,disk,plugins,storage,tls}/all
   fetch_docker_client
   fetch_sshd
+  fetch_mail_server
   python3 tests/support/apps/base_layer.py
   as_root env SKEP="$PWD/out/bin/skep" tests/support/isolated.sh /usr/bin/python3 -B -m pytest tests/nodes "$@"
 }

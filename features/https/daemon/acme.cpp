@@ -18,6 +18,7 @@
 #include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/process.hpp"
+#include "sdk/os/root_certificates.hpp"
 
 namespace skep::https {
 namespace {
@@ -27,10 +28,6 @@ constexpr size_t kAcmeOutputBytesMax = 64 << 10;
 constexpr size_t kAddressesCheckedMax = 8;
 constexpr std::chrono::seconds kChallengeWait{3};
 constexpr auto kAcmeUser = static_cast<uid_t>(base::SandboxUser::acme);
-// Where Debian, Fedora, SUSE and others keep the roots that the machine trusts.
-constexpr const char* kRootBundles[] = {"/etc/ssl/certs/ca-certificates.crt",
-                                        "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
-                                        "/etc/ssl/ca-bundle.pem", "/etc/ssl/cert.pem"};
 constexpr char kTrustAdvice[] =
     "; install ca-certificates on all managers, or give your own CA's root certificate to "
     "`skep https setup --directory-ca`";
@@ -86,7 +83,7 @@ std::string fetch_challenge(AcmeJob job, const std::string& address) {
 // Gives the calling thread its own /etc/ssl, which serves as uacme's folder.
 Status enter_acme_folder(const AcmeJob& job) {
   std::string roots = job.settings.directory_ca;
-  for (const char* bundle : kRootBundles) {
+  for (const char* bundle : os::kRootCertificateFiles) {
     if (roots.empty()) roots = os::read_or_empty(bundle);
   }
   if (roots.empty())
@@ -105,7 +102,7 @@ Status enter_acme_folder(const AcmeJob& job) {
   }
   // The proxy answers every HTTP challenge by itself, so the hook only has to choose that kind.
   const std::pair<const char*, std::string> files[] = {
-      {kRootBundles[0], roots},
+      {os::kRootCertificateFiles[0], roots},
       {"/etc/ssl/private/key.pem", job.keys.account_key_pem},
       {"/etc/ssl/hook", "#!/bin/sh\n[ \"$2\" = http-01 ]\n"}};
   for (const auto& [path, text] : files) {
@@ -162,7 +159,7 @@ AcmeRun run_uacme(const AcmeJob& job, const char* verb, const std::string& argum
   const auto work = [&]() -> Result<std::string> {
     SKEP_TRY(enter_acme_folder(job));
     std::vector<std::string> words = model::split(
-        std::string("env UACME_CAINFO=") + kRootBundles[0] +
+        std::string("env UACME_CAINFO=") + os::kRootCertificateFiles[0] +
             " uacme --yes --type EC --confdir /etc/ssl --hook /etc/ssl/hook --acme-url",
         ' ');
     words.push_back(job.settings.directory);
