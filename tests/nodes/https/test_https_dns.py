@@ -13,7 +13,7 @@ import pytest
 import images
 import pages
 from acme import OUTSIDE, Pebble, create_site, listed, served
-from harness import BIN, FROM_OUTSIDE, Matching, after, all_nodes, background, eventually, needs, node1, node2, node3
+from harness import BIN, FROM_OUTSIDE, Matching, after, all_nodes, background, eventually, needs, node1, node2, node3, run
 
 pytestmark = [pytest.mark.cluster(3), pytest.mark.endurance, needs("pebble", "lego", "knotd")]
 TSIG_KEY = base64.b64encode(b"the key of the tests").decode()
@@ -47,6 +47,8 @@ def ca(marked_cluster, tmp_path_factory):
     for node in all_nodes():
         (node.folder / "resolv.conf").write_text(f"nameserver {OUTSIDE}\n")
     images.push("nginx", "goacme/lego:v4.35.2", {"Entrypoint": ["/lego"], "Cmd": None}, {"/lego": pathlib.Path(shutil.which("lego")).read_bytes()})
+    run(*FROM_OUTSIDE, "nft", "add table ip closed; add chain ip closed out { type filter hook output priority 0; }; "
+        "add rule ip closed out tcp dport 80 drop")
     node1.promote(node2, node3)
     node1.skep("network create -d overlay sites")
     with background(*FROM_OUTSIDE, "knotd", "-c", folder / "knot.conf"), Pebble(folder, dns_server=f"{OUTSIDE}:53", binds_accounts=True) as pebble:
