@@ -27,6 +27,7 @@ MembershipFile membership_of(const json& document) {
   membership.interfaces = document.value("interfaces", membership.interfaces);
   membership.generation = {document.value("generation", uint64_t{0})};
   membership.spread = std::chrono::milliseconds(document.value("spread_ms", uint16_t{0}));
+  membership.metrics_port = document.value("metrics_port", uint16_t{0});
   for (const json& entry : document.value("managers", json::array())) {
     agent::ManagerAddress manager;
     manager.address = entry.value("address", "");
@@ -39,13 +40,11 @@ MembershipFile membership_of(const json& document) {
 }  // namespace
 
 Status save_membership(const std::filesystem::path& file, const MembershipFile& membership) {
-  json document = {{"listen", membership.listen_address},
-                   {"advertise", membership.advertise_address},
-                   {"data_path", membership.data_path_address},
-                   {"interfaces", membership.interfaces},
-                   {"generation", membership.generation.value},
-                   {"spread_ms", membership.spread.count()},
-                   {"managers", json::array()}};
+  json document = {
+      {"listen", membership.listen_address},       {"advertise", membership.advertise_address},
+      {"data_path", membership.data_path_address}, {"interfaces", membership.interfaces},
+      {"generation", membership.generation.value}, {"spread_ms", membership.spread.count()},
+      {"metrics_port", membership.metrics_port},   {"managers", json::array()}};
   for (const agent::ManagerAddress& manager : membership.managers) {
     document["managers"].push_back(
         {{"node", manager.node ? manager.node.str() : ""}, {"address", manager.address}});

@@ -35,6 +35,7 @@ manager::Membership NodeControl::membership() const {
     out.managers.push_back({known.node, known.address});
   out.node = state_.identity().node;
   out.cluster = state_.identity().cluster;
+  out.metrics_port = addresses_.get().metrics_port;
   if (state_.locked()) {
     out.state = LocalState::locked;
     out.error = manager::kLockedMessage;
@@ -42,10 +43,6 @@ manager::Membership NodeControl::membership() const {
   }
   // A manager that is still joining has no state to show.
   out.is_manager = store() != nullptr;
-  // A manager's own metrics matter most when there is no leader to tell it the port.
-  out.metrics_port = store() && store()->cluster()
-                         ? static_cast<uint16_t>(store()->cluster()->spec.metrics_port.value_or(0))
-                         : session_.metrics_port();
   out.network_error = host_.agent().tunnel_error();
   out.state = LocalState::active;
   if (!state_.error().empty()) {

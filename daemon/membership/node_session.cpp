@@ -285,7 +285,12 @@ agent::SessionEvents NodeSession::session_events() {
     loops_.role.wake();
   };
   events.on_metrics_port = [this](uint16_t port) {
-    if (std::exchange(metrics_port_, port) != port) manager_.cluster_changes().notify();
+    if (addresses_.get().metrics_port == port) return;
+    MembershipFile updated = addresses_.get();
+    updated.metrics_port = port;
+    addresses_.set(std::move(updated));
+    addresses_.save_soon();
+    manager_.cluster_changes().notify();
   };
   events.on_managers = std::bind_front(&NodeSession::managers_changed, this);
   events.on_generation = std::bind_front(&NodeSession::generation_changed, this);

@@ -47,8 +47,6 @@ class NodeSession {
   asio::awaitable<void> announce_lock(agent::ManagerAddress manager);
   bool is_open() const { return session_ != nullptr; }
   bool connected() const { return session_ && session_->connected(); }
-  // The cluster's port for metrics, as the leader has last told it; 0: none.
-  uint16_t metrics_port() const { return metrics_port_; }
   // Fails with conflict if the managers refused the address at which this node asked to receive
   // overlay traffic (its data path address), because another node has it.
   Status data_path_granted() const;
@@ -108,7 +106,6 @@ class NodeSession {
   async::Signal answered_;  // a manager accepted or rejected the node
   transport::TunnelHandler tunnel_handler_;
   uint64_t starts_ = 0;  // counts the calls of start()
-  uint16_t metrics_port_ = 0;
   bool stopped_ = false;
   bool shutting_down_ = false;
   std::unique_ptr<agent::AgentSession> session_;

@@ -52,6 +52,12 @@ def test_the_port_is_off_by_default_and_serves_only_metrics():
     eventually(lambda: get(node2.address, PORT), "ConnectionRefusedError")
     node1.skep(f"swarm update --metrics-port {PORT}")
     eventually(lambda: get(node1.address, PORT) != "ConnectionRefusedError")
+    # A node that starts without a manager is the one whose metrics are wanted most.
+    eventually(lambda: str(PORT) in (node2.folder / "data/membership.json").read_text())
+    node1.playground("kill")
+    node2.restart()
+    eventually(lambda: get(node2.address, PORT) != "ConnectionRefusedError")
+    node1.playground("start")
     becomes([2], 1, "skep_sessions")
     others = ("/", "/_ping", "/services", f"/skep/v1/nodes/{node2.name}/engine/metrics")
     assert [port_status(path) for path in PATHS + others] == [200] * 2 + [404] * 4, "statuses"
