@@ -266,7 +266,7 @@ def test_what_is_outside_needs_a_grant_and_the_refusal_prints_it(vault):
     deploy(rolls_back, fails="a rollback would need a grant")
     deploy(stack_file("shop"))
     ci("stack rollback shop", fails="needs a grant")
-    ci("service rollback shop_app", fails="needs a grant|not found")
+    ci("service rollback shop_app", fails="needs a grant")
 
 
 @pytest.mark.endurance
@@ -382,7 +382,7 @@ def test_a_large_folder_and_an_upload_serve_only_their_stack(vault):
     assert ci("exec shop_app cat /own/file") == "second"
     images = {one["Stack"]: one for one in node1.get("/skep/v1/images")}
     assert set(images) == {"", "shop", "shop-pr-2", "other"}
-    node1.skep("pull", images["shop-pr-2"]["Name"], fails="")
+    node1.skep("pull", images["shop-pr-2"]["Name"], fails="the registry skep.invalid does not answer")
     for image in images["other"]["Name"], f"{BUSYBOX}@{images['other']['Digest']}":
         deploy(stack_file("shop", image=image), fails="no registry has confirmed")
     image = f"{images['shop-pr-2']['Name']}@{images['shop-pr-2']['Digest']}"
