@@ -368,8 +368,8 @@ Status refuse_squatted(const store::View& view, const std::string& what, const s
   for (const model::User& user : view.cluster()->users) {
     if (user.role != model::Role::deploy || !model::covers(user.scope, owner)) continue;
     return fail(ErrorKind::conflict,
-                fmt::format("{} belongs to stack {}, which user {} can change; give it another "
-                            "name, or declare it as external",
+                fmt::format("{} belongs to stack {}, which user {} can change; choose another "
+                            "name, or remove that one first",
                             what, owner, user.name));
   }
   return {};
