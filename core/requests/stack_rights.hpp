@@ -2,7 +2,7 @@
 //
 // A service may use what its own stack owns. Everything else that its spec names is a need, and must be
 // granted. Such a refusal is the same whether the named object exists or not. Only then is the user
-// told that a name or a port is taken, and never by whom. Pure; any thread.
+// told that a name or a port is taken, but not which stack has it. Pure; any thread.
 //
 // The rules: docs/reference/access.md#users-for-some-stacks
 // SPDX-License-Identifier: Apache-2.0

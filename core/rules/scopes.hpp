@@ -32,7 +32,7 @@ struct Need {
 bool covers(const UserScope& scope, std::string_view stack);
 // Whether one of the scope's grants matches `need`, such as "port:8080".
 bool is_granted(const UserScope& scope, std::string_view need);
-// The kind of a grant or a need, among those of the core and the features; null if there is none.
+// The kind of a grant or a need, such as "port" for "port:8080"; null if the kind is unknown.
 const GrantKind* kind_of_grant(std::string_view grant);
 
 // Checks the patterns, and that they suit the role. Errors: invalid, too_large.

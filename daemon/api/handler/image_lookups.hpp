@@ -29,7 +29,7 @@ std::optional<agent::RemoteImage> resolve_stored_image(const store::View* store,
                                                        const std::string& reference,
                                                        std::string_view stack = "");
 // The stack whose own images count for `spec`. None do if an administrator gives the service access to
-// the host, because whoever has uploaded them would become root. Points into `spec`.
+// the host, because their uploader would become root. Points into `spec`.
 std::string_view stack_for_images(const model::Principal& principal,
                                   const model::ServiceSpec& spec);
 

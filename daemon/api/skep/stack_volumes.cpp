@@ -34,7 +34,7 @@ Status check_unmounted(const store::View& whole, const model::VolumeRecord& reco
   return {};
 }
 
-// A stack may declare a volume that was there before it. Only the node knows for whom it has made one.
+// A stack may declare a volume that was there before it. Its labels on the node say which stack it was created for.
 asio::awaitable<Status> check_made_for_stack(Context& context, const Request& request,
                                              const model::VolumeRecord& record) {
   if (std::ranges::count(record.mounts, "", &model::ServiceMount::source) > 0)

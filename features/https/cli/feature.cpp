@@ -298,7 +298,7 @@ skep https setup --private-domain home.arpa
 skep https setup --trust 10.0.0.2
 # Get one certificate for the names of a home network, without opening a port
 skep https setup --dns cloudflare --dns-keys dns.env --dns-domain '*.home.example.com'
-# See who may reach each name, and when its certificate expires or why there is none
+# See each name's access rules and the state of its certificate
 skep https ls
 # See which CA is set
 skep https inspect
