@@ -168,6 +168,7 @@ struct Helper::Parts {
 Helper::Parts::~Parts() {
   if (done || !process) return;
   kill();
+  killpg(pid, SIGKILL);
   reap_later(process.release());
 }
 
@@ -386,9 +387,12 @@ void Helper::Parts::step() {
 
 void Helper::Parts::finish() {
   siginfo_t info{};
-  if (waitid(P_PIDFD, static_cast<id_t>(process.get()), &info, WEXITED | WNOHANG) == 0 &&
-      info.si_pid == 0) {
-    return;
+  const auto id = static_cast<id_t>(process.get());
+  if (waitid(P_PIDFD, id, &info, WEXITED | WNOHANG | WNOWAIT) == 0) {
+    if (info.si_pid == 0) return;
+    // Its children could undo the work of the next helper. Until it is reaped, no other group has its id.
+    killpg(pid, SIGKILL);
+    waitid(P_PIDFD, id, &info, WEXITED | WNOHANG);
   }
   // Read the remaining output, up to a limit: a child of the dead process may keep writing.
   if (socket) read_socket(kFinalOutputMax);

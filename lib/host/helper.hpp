@@ -8,7 +8,8 @@
 //
 // The helper dies with its parent, by PR_SET_PDEATHSIG or on socket EOF, whichever comes first. The
 // parent detects a helper's death immediately, through its pidfd. HelperEvents::lost() then reports
-// the signal or exit code, and no more events follow.
+// the signal or exit code, and no more events follow. However it ends, its process group is killed, so only
+// the programs that have called setsid() outlive it.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

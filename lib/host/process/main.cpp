@@ -113,7 +113,9 @@ void tell_ready(Output& output, const Instance& instance) {
 // Sets up signals and output at startup. Returns false unless the parent process has passed in
 // descriptor 3 (the socket to the parent) and descriptor 4 (the driver's library file).
 bool settle() {
-  prctl(PR_SET_PDEATHSIG, SIGKILL);
+  // A parent that has died can't kill the driver's children, so this process does.
+  static_cast<void>(std::signal(SIGRTMAX, [](int) { end_with_children(); }));
+  prctl(PR_SET_PDEATHSIG, SIGRTMAX);
   static_cast<void>(std::signal(SIGPIPE, SIG_IGN));
   mallopt(M_ARENA_MAX, kArenasMax);
   // Make stdout line-buffered. On a pipe it would buffer 4 KiB, which a crash would lose.

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include <cerrno>
+#include <csignal>
 #include <cstdio>
 
 #include "lib/host/process/threads.hpp"
@@ -188,10 +189,14 @@ void Output::flush() {
   free_.wait(lock, [this] { return !writing_ && flushed_ == queued_; });
 }
 
+void end_with_children() {
+  killpg(getpid(), SIGKILL);
+  _exit(0);  // it leads no group
+}
+
 void leave(int error) {
-  constexpr int kExitHostGone = 0;
   constexpr int kExitCutOff = 3;
-  if (error != EBADF && error != ENOTSOCK) _exit(kExitHostGone);
+  if (error != EBADF && error != ENOTSOCK) end_with_children();
   std::fputs("skep-plugin-host: the driver has closed descriptor 3, which is not its own\n",
              stderr);
   _exit(kExitCutOff);

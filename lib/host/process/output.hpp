@@ -73,5 +73,8 @@ class Output {
 // its errno, or 0 at EOF. If the socket was closed within this process, that is the driver's fault
 // and is reported on standard error.
 [[noreturn]] void leave(int error);
+// Kills this process, and the programs that the driver has started in its process group. For a helper whose
+// parent is gone. Safe in a signal handler.
+[[noreturn]] void end_with_children();
 
 }  // namespace skep::host

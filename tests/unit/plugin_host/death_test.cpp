@@ -103,15 +103,15 @@ TEST_CASE("a helper spawned from a short-lived thread lives on") {
   CHECK(driver->lives());
 }
 
-TEST_CASE("a helper exits when its socket closes, even if its driver hangs") {
+TEST_CASE("a helper kills its process group when its socket closes, even if its driver hangs") {
   for (const bool hung : {false, true}) {
     Bare helper;
     helper.spawn(&skep::host::spawn_child);
     if (hung) helper.hang();
     close(std::exchange(helper.sockets[0], -1));
     const siginfo_t end = helper.end();
-    CHECK(end.si_code == CLD_EXITED);
-    CHECK(end.si_status == 0);
+    CHECK(end.si_code == CLD_KILLED);
+    CHECK(end.si_status == SIGKILL);
   }
 }
 
