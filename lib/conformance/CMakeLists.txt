@@ -11,7 +11,7 @@ skep_library(skep_driver_harness
 skep_library(skep_conformance
   SOURCES
     command_line.cpp generic_cases.cpp kit.cpp life_cases.cpp
-    lb/apply_cases.cpp lb/lb_kind.cpp lb/scope_cases.cpp lb/testbed.cpp lb/traffic_cases.cpp
+    lb/apply_cases.cpp lb/lb_kind.cpp lb/scope_cases.cpp lb/testbed.cpp lb/traffic_cases.cpp lb/tunnel_case.cpp
     network/endpoint_cases.cpp network/network_kind.cpp network/probe.cpp network/restart_cases.cpp
     network/global_cases.cpp network/traffic.cpp network/wiring.cpp
     volume/object_cases.cpp volume/publish_cases.cpp volume/restart_cases.cpp volume/volume_kind.cpp

@@ -427,6 +427,23 @@ Status lifecycle_with_crash(Run& run, Driver& driver, size_t step, int number, M
   return walk.finish(step + 1);
 }
 
+// A rollback gives a driver the handles of its successor.
+Status newer_handle(Run& run, Driver& driver, Walk& walk) {
+  SKEP_TRY(walk.bring_up());
+  std::vector<json> requests = walk.restore_requests();
+  const json handle = requests.empty() ? json() : requests[0].value("handle", json());
+  const char* const field = handle.contains("v") ? "v" : "version";
+  const bool has_version = handle.contains(field) && handle[field].is_number_integer();
+  if (has_version) {
+    requests[0]["handle"][field] = handle[field].get<int64_t>() + 1000;
+    run.when("the handle has the version " + requests[0]["handle"][field].dump());
+    SKEP_TRY(run.restart(driver, {requests[0]}, {SKEP_E_PRECONDITION}));
+    SKEP_TRY(walk.restart());
+  }
+  SKEP_TRY(walk.finish(walk.first_down()));
+  return has_version ? Status() : run.skip("its handles have no integer \"version\"");
+}
+
 template <Moment moment>
 Status crashes(Run& run, Driver& driver, Walk& plan) {
   int number = 1;
@@ -464,6 +481,8 @@ std::vector<Case> life_cases(const Kind& kind) {
   add("restart.forgotten", "an object that the host forgot can be made again", 35, host_forgot);
   add("restart.unknown", "an object that the driver lost is NOTFOUND", 35, driver_forgot);
   add("restart.before-restore-done", "restore deletes no other object", 35, restored_one_by_one);
+  if (!kind.replayed_after_restart())
+    add("restart.newer-handle", "a handle of an unknown version is refused", 35, newer_handle);
   add("crash.before", "killed before each step, it recovers", 35, crashes<Moment::before>);
   add("crash.during", "killed during each step, it recovers", 35, crashes<Moment::during>);
   add("crash.after", "killed after each step, it recovers", 35, crashes<Moment::after>);

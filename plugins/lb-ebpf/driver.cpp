@@ -63,7 +63,8 @@ class EbpfBalancer final : public sdk::BalancerDriver {
             .needs_ingress_tunnel = true,
             .max_backends = kLargeTableSlots,
             .port_addresses = true,
-            .allow_lists = true};
+            .allow_lists = true,
+            .common_tunnel = true};
   }
 
   void configure(const sdk::Fields& config, const sdk::Place& place) override {

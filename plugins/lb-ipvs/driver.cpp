@@ -280,7 +280,8 @@ class IpvsBalancer final : public sdk::BalancerDriver {
             .draining = true,
             .needs_ingress_tunnel = true,
             .port_addresses = true,
-            .allow_lists = true};
+            .allow_lists = true,
+            .common_tunnel = true};
   }
 
   void configure(const sdk::Fields& config, const sdk::Place& place) override {

@@ -94,6 +94,7 @@ class LbKind : public Kind {
     std::vector<Case> all = lb_apply_cases();
     for (Case& one : lb_scope_cases()) all.push_back(std::move(one));
     for (Case& one : lb_traffic_cases()) all.push_back(std::move(one));
+    all.push_back(lb_tunnel_case());
     return all;
   }
 };

@@ -13,6 +13,7 @@ const Kind& lb_kind();
 std::vector<Case> lb_apply_cases();
 std::vector<Case> lb_scope_cases();
 std::vector<Case> lb_traffic_cases();
+Case lb_tunnel_case();
 
 // An operation of skep.lb/1 by name.
 const host::Operation& lb(std::string_view name);

@@ -120,7 +120,8 @@ Result<Testbed> published_port_testbed(const Run& run, const json& capabilities)
   bed.endpoints.push_back({{"scope", bed.scope},
                            {"endpoint", "node"},
                            {"interface", "br0"},
-                           {"addresses", {testbed_address(kGatewayHost) + "/24"}}});
+                           {"addresses", {testbed_address(kGatewayHost) + "/24"}},
+                           {"node_address", kNodeAddress}});
   if (!capabilities.value("needs_ingress_tunnel", false)) return bed;
 
   SKEP_TRY(run_ip(

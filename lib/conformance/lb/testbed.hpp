@@ -6,8 +6,8 @@
 //   published port   client --uplink-- node --- bridge --veth-- backends
 //                    The node is the only endpoint. Its VXLAN is in `external` mode, and unbridged.
 //
-// The VXLAN device exists only for a driver with the capability needs_ingress_tunnel. It leads
-// nowhere: all backends are on this node. Building a testbed calls no driver.
+// The VXLAN device exists only for a driver with the capability needs_ingress_tunnel. All
+// backends are on this node, except in tunnel_case.cpp. Building a testbed calls no driver.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -424,6 +424,11 @@ static skep_status restore(struct driver* self, const cJSON* request, cJSON* rep
   const cJSON* holders;
   skep_status status = skep_file_name(request, "id", &volume, why);
   if (status != SKEP_OK) return status;
+  /* After a rollback, a handle may be from a later version of this driver. */
+  const cJSON* version = cJSON_GetObjectItem(skep_field(request, "handle"), "version");
+  if (cJSON_IsNumber(version) && version->valuedouble > 1) {
+    return skep_fail(why, SKEP_E_PRECONDITION, "volume %s has a handle of a later version", volume);
+  }
   if (access(below(self, "", volume, "/data").text, F_OK) != 0) return not_found(why, volume);
   if (skep_field(request, "holders") == NULL) return SKEP_OK;
   status = skep_texts(request, "holders", &holders, why);

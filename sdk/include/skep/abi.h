@@ -230,7 +230,8 @@ typedef struct skep_base_1 {
    *   holders?  [id]  For a volume: all its holders.
    * Errors:
    *   NOTFOUND      the object is gone
-   *   PRECONDITION  the driver can't read this version of the handle
+   *   PRECONDITION  the driver can't read this version of the handle, which is usually in its integer
+   *                 field "version"; a driver that can read it is then not replaced by this one
    * [changes id] */
   skep_call restore;
 

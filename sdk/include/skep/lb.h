@@ -63,7 +63,11 @@ extern "C" {
  *   needs_ingress_tunnel?  bool            Works only over a network that has an ingress tunnel.
  *   max_backends?    int 1..               Maximum backends per service. Default: no limit.
  *   port_addresses?  bool                  apply honours a port's address.
- *   allow_lists?     bool                  apply honours a service's allow. */
+ *   allow_lists?     bool                  apply honours a service's allow.
+ *   common_tunnel?   bool                  Exchanges the requests of published ports with other nodes
+ *                                          in the format of docs/drivers/tunnel.md. Otherwise its
+ *                                          backends in "ingress" are only those of nodes whose
+ *                                          balancers lack this capability too. */
 
 /* A port of a service.
  * Object LbPort:
@@ -146,6 +150,7 @@ typedef struct skep_lb_1 {
    *   interface?  ifname   The name of its interface in netns.
    *   task?       text     Its name as a backend. In "ingress", that backend would answer a client
    *                        from this network's ranges on the wrong interface.
+   *   node_address?  ip    For the node itself: the node_address that its own backends have.
    * Errors:
    *   EXISTS  the endpoint is attached with other arguments
    * [changes scope] [10 s] */

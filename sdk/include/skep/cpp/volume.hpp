@@ -117,6 +117,9 @@ class VolumeDriver : public VolumeOperations {
   // Called at startup for each volume that skepd knows. The default checks with get() that it
   // exists.
   virtual void restore(const RestoreVolume& request) { (void)get(request.volume); }
+  // The highest "version" that this driver writes into a handle. A handle with a higher one is from a
+  // later version of the driver, and is refused before restore() sees it.
+  virtual int64_t newest_handle_version() const { return 1; }
 
  protected:
   // The volume's users, such as containers, as last reported by skepd. [any-thread]
@@ -138,6 +141,11 @@ class VolumeDriver : public VolumeOperations {
 
   void restore_object(const Fields& object) override {
     const RestoreVolume request = {object.id("id"), object.any("handle"), object.ids("holders")};
+    const json version = request.handle.is_object() ? request.handle.value("version", json()) : json();
+    if (version.is_number() && version > newest_handle_version()) {
+      throw Failure(SKEP_E_PRECONDITION, "volume " + request.volume + " has a handle of version " + version.dump() +
+                                             ", which is above this driver's newest_handle_version()");
+    }
     restore(request);
     set_holders(request.volume, request.holders);
   }

@@ -21,6 +21,7 @@ const skep_instance* make(const skep_host* host) {
   if (wrong("never-removes")) misapply(SKEP_LB_1, "remove", "ignored");
   if (wrong("allows-everybody")) misapply(SKEP_LB_1, R"("allow")", R"("ignored")");
   if (wrong("excepts-nothing")) misapply(SKEP_LB_1, R"("except")", R"("ignored")");
+  if (wrong("tunnels-to-another-backend")) misapply(SKEP_LB_1, "10.214.0.99", "10.214.0.98");
   if (wrong("opens-closed-ports")) {
     misapply(SKEP_LB_1, R"("ports":[])", R"("ignored":[])");
     misapply(SKEP_LB_1, "closed_ports", "ports");

@@ -215,6 +215,9 @@ json Volumes::probe(const json&) {
 
 json Volumes::restore(const json& request) {
   const std::string name = text_of(request, "id");
+  const json handle = request.value("handle", json());
+  if (handle.contains("v") && handle["v"] > 1 && !wrong("reads-any-handle"))
+    throw Failure{SKEP_E_PRECONDITION, "the handle of " + name + " has an unknown version"};
   if (wrong("restore-makes") && !volumes_.contains(name)) make(name, json::object(), request);
   if (wrong("deletes-before-restore-done")) {
     for (const auto& [other, volume] : std::map(volumes_)) {

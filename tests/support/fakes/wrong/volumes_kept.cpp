@@ -109,7 +109,7 @@ json Volumes::create(const json& request) {
   }
   json reply{{"handle", {{"v", 1}}}};
   if (wrong("another-reply-each-time")) {
-    reply["handle"]["v"] = std::chrono::steady_clock::now().time_since_epoch().count();
+    reply["handle"]["at"] = std::chrono::steady_clock::now().time_since_epoch().count();
   }
   return reply;
 }
