@@ -97,11 +97,11 @@ def add_programs(tree, sysroot, release):
     return added
 
 
-def add_libraries(tree, place, sysroot, binaries):
-    """Returns the Package of each added file. An RPATH also holds for the libraries of libraries, so those stay as they are."""
+def add_libraries(tree, plugins_path, sysroot, binaries):
+    """Returns the Package of each added file. `plugins_path` is the RPATH of what isn't in bin. An RPATH also holds for the libraries of libraries, so those stay as they are."""
     for file in filter(sysroot.libraries_of, binaries):
         # Drivers run from a copy in memory, where $ORIGIN means nothing.
-        path = "$ORIGIN/../lib" if file.parent == tree / "bin" else f"{place}/lib"
+        path = "$ORIGIN/../lib" if file.parent == tree / "bin" else plugins_path
         # This one loads third parties' drivers, which must get the machine's libraries. A RUNPATH isn't passed on to them.
         kind = [] if file.name == "skep-plugin-host" else ["--force-rpath"]
         sysroot.patch(file, *kind, "--set-rpath", path)
@@ -124,7 +124,7 @@ def bundle(tree, place, sysroot, trixie):
     Returns the Package of each added file, and the version of glibc that the machine must have.
     """
     added = add_programs(tree, sysroot, "own")
-    added |= add_libraries(tree, place, sysroot, binaries_in(tree))
+    added |= add_libraries(tree, f"{place}/lib", sysroot, binaries_in(tree))
     newer = add_programs(tree, trixie, "trixie")
     apart = [file for file in newer if trixie.libraries_of(file) or needed_glibc(file) > PROMISED_GLIBC]
     glibc = needed_glibc(*(file for file in binaries_in(tree) if file not in apart))

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""pack.py BUILD SYSROOT TRIXIE OUT: packs a build folder into OUT, as a Debian package and as an archive with its .sha256.
+"""pack.py BUILD SYSROOT TRIXIE OUT: packs a build folder into OUT, as a Debian package, an archive and the SDK's archive.
 
 The archive holds the Debian package's files, and the programs and libraries that bundle.py adds from SYSROOT and TRIXIE.
+The SDK's archive has what `./dev sdk` installs, and the libraries of its programs. Each archive comes with a .sha256.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -19,7 +20,7 @@ import tarfile
 import tempfile
 import time
 
-from bundle import HERE, PROMISED_GLIBC, Package, Sysroot, bundle, copy, files_in, output
+from bundle import HERE, PROMISED_GLIBC, Package, Sysroot, add_libraries, binaries_in, bundle, copy, files_in, output
 
 BUILD, SYSROOT, TRIXIE, OUT = (pathlib.Path(path).resolve() for path in sys.argv[1:])
 OWN = Sysroot(SYSROOT)
@@ -87,16 +88,33 @@ def checksums(files, folder):
     return "".join(f"{hashlib.sha256(file.read_bytes()).hexdigest()}  {file.relative_to(folder)}\n" for file in files)
 
 
-def install(component, work):
-    output("env", f"DESTDIR={work}", "cmake", "--install", BUILD, "--prefix", "/skep", "--strip", "--component", component)
+def install(component, tree):
+    output("env", f"DESTDIR={tree.parent}", "cmake", "--install", BUILD, "--prefix", f"/{tree.name}", "--strip", "--component", component)
+
+
+def write_archive(work, name, members):
+    output("tar", "-cf", name, "-Ipigz -n", "--sort=name", "--owner=root:0", "--group=root:0", "--mode=go=rX,g-s",
+           f"--mtime=@{os.environ['SOURCE_DATE_EPOCH']}", *members, cwd=work)
+    (work / f"{name}.sha256").write_text(checksums([work / name], work))
+
+
+def pack_sdk(work, version):
+    """The SDK works wherever it is unpacked, and in a playground, where the drivers' folder is beside `lib`."""
+    tree = work / "skep-sdk"
+    install("sdk", tree)
+    (tree / "README.md").write_text("Put `bin` on your PATH, and follow [the guide](share/skep-sdk/docs/drivers/README.md).\n")
+    origins = add_libraries(tree, "$ORIGIN/../..:$ORIGIN/../lib", OWN, binaries_in(tree))
+    add_notices(tree, origins, add_licences_of_compiled_in(tree) + rows_of_page())
+    write_archive(work, f"skep-sdk-{version}-linux-{ARCHITECTURE}.tar.gz", [tree.name])
+    shutil.rmtree(tree)
 
 
 def pack(work):
     tree, version = work / "skep", (BUILD / "skep-version").read_text()
-    install("node", work)
+    install("node", tree)
     embedded = add_licences_of_compiled_in(tree) + rows_of_page() + rows_of_proxy(tree)
     output(HERE / "deb.sh", tree, SYSROOT, version, ARCHITECTURE, cwd=work)
-    install("archive", work)
+    install("archive", tree)
     origins, glibc = bundle(tree, "/opt/skep", OWN, Sysroot(TRIXIE))
     add_notices(tree, origins, embedded)
     contents = checksums(files_in(tree), tree)
@@ -105,10 +123,8 @@ def pack(work):
                                   f"build={hashlib.sha256(contents.encode()).hexdigest()[:16]}\nglibc={glibc[0]}.{glibc[1]}\n")
     # `release` comes first, so that `skep machine` can read it without unpacking the rest.
     members = ["skep/release", *sorted(f"skep/{name}" for name in os.listdir(tree) if name != "release")]
-    name = f"skep-{version}-linux-{ARCHITECTURE}.tar.gz"
-    output("tar", "-cf", name, "-Ipigz -n", "--sort=name", "--owner=root:0", "--group=root:0", "--mode=go=rX,g-s",
-           f"--mtime=@{os.environ['SOURCE_DATE_EPOCH']}", *members, cwd=work)
-    (work / f"{name}.sha256").write_text(checksums([work / name], work))
+    write_archive(work, f"skep-{version}-linux-{ARCHITECTURE}.tar.gz", members)
+    pack_sdk(work, version)
     for file in sorted(work.glob("skep[-_]*")):
         print(file.replace(OUT / file.name))
     if glibc > PROMISED_GLIBC:

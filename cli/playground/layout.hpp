@@ -63,6 +63,7 @@ struct Layout {
 
   std::filesystem::path state_file() const { return settings.dir / "playground.json"; }
   std::filesystem::path bin_dir() const { return settings.dir / "bin"; }
+  std::filesystem::path library_dir() const { return settings.dir / "lib"; }
   std::filesystem::path plugin_dir() const { return settings.dir / "plugins"; }
   std::filesystem::path registry_dir() const { return settings.dir / "registry"; }
   std::filesystem::path registry_config() const { return registry_dir() / "config.yml"; }

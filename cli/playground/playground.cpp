@@ -202,6 +202,14 @@ Status install_programs(const Layout& layout, bool with_skepd) {
   SKEP_TRY(make_folders(layout.bin_dir()));
   SKEP_TRY(make_folders(layout.plugin_dir()));
   SKEP_TRY(install(self, layout.bin_dir() / "skep"));
+  // The programs of an archive find their libraries relative to themselves. Only an archive has this list.
+  if (fs::exists(beside / "../versions.tsv", error)) {
+    SKEP_TRY(make_folders(layout.library_dir()));
+    for (const fs::directory_entry& entry : fs::directory_iterator(beside / "../lib", error)) {
+      if (entry.is_regular_file(error))
+        SKEP_TRY(install(entry.path(), layout.library_dir() / entry.path().filename()));
+    }
+  }
   if (!with_skepd) return {};
   if (!fs::exists(beside / "skepd", error)) {
     return fail(ErrorKind::not_found, "there is no skepd beside " + self.string() +
@@ -303,6 +311,7 @@ Status remove_known_files(const Layout& layout) {
   }
   for (const Node& node : layout.nodes()) fs::remove_all(node.dir, error);
   fs::remove_all(layout.bin_dir(), error);
+  fs::remove_all(layout.library_dir(), error);
   fs::remove_all(layout.plugin_dir(), error);
   fs::remove_all(layout.registry_dir(), error);
   fs::remove_all(layout.store_dir(), error);

@@ -29,7 +29,11 @@ install(DIRECTORY ${skep_sdk_source}/examples
   DESTINATION ${SKEP_SDK_SHARE} COMPONENT sdk PATTERN examples/CMakeLists.txt EXCLUDE)
 install(DIRECTORY ${skep_sdk_source}/os ${skep_sdk_source}/net DESTINATION ${SKEP_SDK_SHARE}/toolbox/sdk
   COMPONENT sdk PATTERN CMakeLists.txt EXCLUDE)
-install(DIRECTORY ${CMAKE_SOURCE_DIR}/docs/drivers DESTINATION ${SKEP_SDK_SHARE}/docs COMPONENT sdk)
+# The guide is docs/drivers. It links to the rest of the manual.
+install(DIRECTORY ${CMAKE_SOURCE_DIR}/docs DESTINATION ${SKEP_SDK_SHARE} COMPONENT sdk PATTERN internals EXCLUDE)
+install(CODE "execute_process(COMMAND_ERROR_IS_FATAL ANY COMMAND ${CMAKE_SOURCE_DIR}/packaging/links.py
+  \$ENV{DESTDIR}\${CMAKE_INSTALL_PREFIX}/${SKEP_SDK_SHARE}/docs \$ENV{DESTDIR}\${CMAKE_INSTALL_PREFIX}/${CMAKE_INSTALL_INCLUDEDIR})"
+  COMPONENT sdk)
 install(FILES ${CMAKE_SOURCE_DIR}/LICENSE DESTINATION ${SKEP_SDK_SHARE} COMPONENT sdk)
 
 # Includes the daemon and its drivers, because authors try their driver in a playground.

@@ -44,7 +44,7 @@ building at the same path on every machine: bubblewrap"
     bwrap --dev-bind / / --tmpfs /usr/src --bind "$work" /usr/src/skep --chdir /usr/src/skep \
     sh -c './dev package --arch amd64 && ./dev package --arch arm64'
 
-  for archive in "$work"/out/package/*.tar.gz; do
+  for archive in "$work"/out/package/skep-[0-9]*.tar.gz; do
     tar -xOf "$archive" skep/versions.tsv >"${archive%.tar.gz}.versions.tsv"
   done
   (cd "$work/out/package" && sha256sum -- *.deb *.tar.gz *.tsv >SHA256SUMS)

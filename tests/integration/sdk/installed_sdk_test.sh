@@ -20,6 +20,10 @@ cmake --install "$build" --prefix "$work/elsewhere" --component sdk >"$work/inst
 mv "$work/elsewhere" "$work/sdk"
 ! grep -rIl -e "$tree" -e "$work/elsewhere" "$work/sdk/lib" "$work/sdk/include" "$work/sdk/share" ||
   fail "these files know where they were built"
+# Regression: the installed guide linked to files that only a clone has.
+grep -rPo --include='*.md' '\]\(\K[^):#]+(?=[)#])' "$work/sdk/share/skep-sdk/docs" | while IFS=: read -r page target; do
+  [[ -e ${page%/*}/$target ]] || fail "$page has a dead link to $target"
+done
 export CMAKE_PREFIX_PATH=$work/sdk PATH=$work/sdk/bin:$PATH
 
 mkdir "$work/built"

@@ -125,3 +125,15 @@ def test_both_debian_packages_depend_on_the_same_libraries():
     amd64, arm64 = (set(re.sub(r" \(.*?\)", "", run("dpkg-deb", "-f", package(f"skep_*_{name}.deb"), "Depends")).strip().split(", "))
                     for name in ("amd64", "arm64"))
     assert amd64 == arm64 > {"libc6", "libcctz2", "libbpf1", "nftables"}
+
+
+def test_a_driver_is_written_with_the_sdks_archive_alone(tmp_path):
+    file = package("skep-sdk-*-linux-amd64.tar.gz")
+    run("sha256sum", "-c", f"{file}.sha256", cwd=file.parent)
+    run("tar", "-xf", file, "-C", tmp_path)
+    run("sh", "-ec", "skep plugin new volume my-disk --lang c; cd my-disk; cmake --workflow --preset driver; "
+        "skep plugin test build/my-disk.so", cwd=tmp_path, env={"PATH": f"{tmp_path}/skep-sdk/bin:{os.environ['PATH']}"})
+    for page in (tmp_path / "skep-sdk").rglob("drivers/*.md"):
+        for link in re.findall(r"\]\((?!http|#)([^)#]+)", page.read_text()):
+            assert (page.parent / link).exists(), page
+    assert "skep-plugin-test" not in run("tar", "-tf", archive())

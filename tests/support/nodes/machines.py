@@ -49,7 +49,7 @@ def package(pattern):
 
 
 def archive(architecture="amd64"):
-    return package(f"skep-*-linux-{architecture}.tar.gz")
+    return package(f"skep-[0-9]*-linux-{architecture}.tar.gz")
 
 
 class Laptop:
