@@ -57,7 +57,7 @@ skep_library(skep_cli_commands
     commands/containers.cpp commands/copy.cpp commands/endpoint_options.cpp commands/events.cpp
     commands/context.cpp commands/examples.cpp commands/run.cpp
     commands/files.cpp commands/images.cpp commands/inspect.cpp commands/logs.cpp commands/mount_option.cpp
-    commands/net.cpp commands/networks.cpp commands/nodes.cpp commands/plugin.cpp
+    commands/net.cpp commands/networks.cpp commands/nodes.cpp commands/plugin.cpp commands/image_files.cpp
     commands/option_table.cpp commands/service_options.cpp commands/service_pretty.cpp commands/services.cpp
     commands/snapshot.cpp commands/spec_lists.cpp commands/swarm.cpp commands/swarm_lock.cpp
     commands/ui.cpp
@@ -72,7 +72,7 @@ skep_library(skep_cli_features SOURCES features.cpp LINK skep_cli_commands skep_
 
 skep_library(skep_cli_stack
   SOURCES stack/commands.cpp stack/project_files.cpp stack/rollout.cpp
-    stack/builds.cpp stack/image_files.cpp stack/folder_archive.cpp stack/folders.cpp
+    stack/builds.cpp stack/folder_archive.cpp stack/folders.cpp
   LINK skep_cli_features skep_cli_commands skep_compose PRIVATE_LINK nlohmann_json::nlohmann_json LibArchive::LibArchive OpenSSL::Crypto)
 
 skep_library(skep_cli_import

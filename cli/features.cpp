@@ -6,15 +6,13 @@
 #include "features/https/feature.hpp"
 #include "features/notify/feature.hpp"
 #include "features/one_off/feature.hpp"
+#include "features/plugins/feature.hpp"
 
 namespace skep {
 
 const std::vector<const CliFeature*>& cli_features() {
   static const std::vector<const CliFeature*> all = {
-      &https::kCli,
-      &backup::kCli,
-      &one_off::kCli,
-      &notify::kCli,
+      &https::kCli, &backup::kCli, &one_off::kCli, &notify::kCli, &plugins::kCli,
   };
   return all;
 }

@@ -24,6 +24,8 @@ struct CliFeature {
   void (*add_commands)(cli::Command root, const cli::Daemon& daemon) = nullptr;
   // The same for its commands below `skep stack`.
   void (*add_stack_commands)(cli::Command group, const cli::Daemon& daemon) = nullptr;
+  // The same for those below `skep plugin`.
+  void (*add_plugin_commands)(cli::Command group, const cli::Daemon& daemon) = nullptr;
   // At least one example for the --help of each command, in the format of Grammar::add_examples().
   std::string_view examples{};
   // Its label that requires ports (FeatureLabel::required_ports). A deploy that changes the label

@@ -14,6 +14,38 @@
 #include "cli/playground/commands.hpp"
 #include "core/base/printable.hpp"
 
+namespace skep::cli {
+namespace {
+
+// The commands on containers, which Docker has both at the top and in a group.
+void add_docker_commands(const Command& root, Daemon& daemon) {
+  add_container_list(root, "ps", daemon);
+  add_container_commands(root, daemon);
+  add_log_command(root, daemon);
+  add_exec_command(root, daemon);
+  add_run_command(root, daemon);
+  add_copy_command(root, daemon);
+  const Command containers = root.group("container", "Manage containers");
+  add_container_list(containers, "ls", daemon);
+  add_container_commands(containers, daemon);
+  add_log_command(containers, daemon);
+  add_exec_command(containers, daemon);
+  add_run_command(containers, daemon);
+  add_copy_command(containers, daemon);
+  add_inspect_of(containers, "container", daemon);
+
+  const std::string of_containers =
+      "attach commit create diff export pause port rename restart start top unpause "
+      "update";
+  containers.leave_to_docker(of_containers + " prune stats");
+  root.leave_to_docker(of_containers +
+                       " build builder buildx checkpoint compose history "
+                       "load login logout manifest push save search tag trust");
+}
+
+}  // namespace
+}  // namespace skep::cli
+
 int main(int argc, char** argv) {
   using namespace skep::cli;
   escape_standard_streams();
@@ -41,36 +73,17 @@ int main(int argc, char** argv) {
     if (feature->add_commands) feature->add_commands(root, daemon);
   }
   add_ui_command(root, daemon);
-  add_plugin_commands(root, daemon);
+  const Command plugins = root.group("plugin", "Manage and develop plugins");
+  for (const skep::CliFeature* feature : skep::cli_features()) {
+    if (feature->add_plugin_commands) feature->add_plugin_commands(plugins, daemon);
+  }
+  add_plugin_commands(plugins, daemon);
   add_inspect_commands(root, daemon);
   add_event_commands(root, daemon);
   add_stats_command(root, daemon);
   add_status_command(root, daemon);
   add_image_commands(root, daemon);
-
-  add_container_list(root, "ps", daemon);
-  add_container_commands(root, daemon);
-  add_log_command(root, daemon);
-  add_exec_command(root, daemon);
-  add_run_command(root, daemon);
-  add_copy_command(root, daemon);
-  const Command containers = root.group("container", "Manage containers");
-  add_container_list(containers, "ls", daemon);
-  add_container_commands(containers, daemon);
-  add_log_command(containers, daemon);
-  add_exec_command(containers, daemon);
-  add_run_command(containers, daemon);
-  add_copy_command(containers, daemon);
-  add_inspect_of(containers, "container", daemon);
-
-  const std::string of_containers =
-      "attach commit create diff export pause port rename restart start top unpause "
-      "update";
-  containers.leave_to_docker(of_containers + " prune stats");
-  root.leave_to_docker(of_containers +
-                       " build builder buildx checkpoint compose history "
-                       "load login logout manifest push save search tag trust");
-
+  add_docker_commands(root, daemon);
   add_playground_commands(grammar.library_app());
   add_help_examples(grammar);
   for (const skep::CliFeature* feature : skep::cli_features())

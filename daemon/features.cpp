@@ -6,15 +6,13 @@
 #include "features/https/feature.hpp"
 #include "features/notify/feature.hpp"
 #include "features/one_off/feature.hpp"
+#include "features/plugins/feature.hpp"
 
 namespace skep {
 
 const std::vector<const DaemonFeature*>& daemon_features() {
   static const std::vector<const DaemonFeature*> all = {
-      &https::kDaemon,
-      &backup::kDaemon,
-      &one_off::kDaemon,
-      &notify::kDaemon,
+      &https::kDaemon, &backup::kDaemon, &one_off::kDaemon, &notify::kDaemon, &plugins::kDaemon,
   };
   return all;
 }

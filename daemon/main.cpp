@@ -64,6 +64,7 @@ struct Arguments {
   std::string run_dir;
   std::string log_level;
   bool shutdown = false;
+  bool check = false;
 };
 
 // Takes a lock that lasts until the process exits, because a daemon assumes exclusive use of its
@@ -88,6 +89,7 @@ Result<base::Config> configuration(const Arguments& arguments) {
   }
   if (config.api_socket.empty()) config.api_socket = config.run_dir + "/skep.sock";
   config.api_socket = std::filesystem::absolute(config.api_socket).string();  // tasks bind it
+  if (arguments.check) return config;  // another skepd may be running
   // Containers must be able to read skepd's files, so don't inherit the caller's umask.
   umask(022);
   // If the API socket is inside the data directory, the socket's group must be able to reach it.
@@ -226,15 +228,30 @@ int report(const Error& error) {
   return info(error.kind).exit_code;
 }
 
+int check(const base::Config& config) {
+  asio::io_context loop(1);
+  Status outcome = fail(ErrorKind::internal, "the check has not ended");
+  const auto say = [](const std::string& line) { std::cout << line << "\n"; };
+  asio::co_spawn(loop, membership::check_drivers(config, say),
+                 [&](std::exception_ptr failure, Status status) {
+                   if (!failure) outcome = std::move(status);
+                   loop.stop();
+                 });
+  loop.run();
+  std::cout.flush();
+  return outcome ? 0 : report(outcome.error());
+}
+
 int run(const Arguments& arguments) {
   Result<base::Config> config = configuration(arguments);
   if (!config) return report(config.error());
+  std::signal(SIGPIPE, SIG_IGN);
+  if (arguments.check) return check(*config);
   const bool was_shut_down = unlink(shutdown_marker(*config).c_str()) == 0;
   if (arguments.shutdown && was_shut_down) return 0;
   base::set_log_level(config->log_level);
   base::adapt_log_to_journal();
   os::raise_limit(RLIMIT_NOFILE);  // a leader has one connection for each node
-  std::signal(SIGPIPE, SIG_IGN);
   const std::string keeper = membership::sibling_program("skep-socket");
   api::ApiSocket socket({config->api_socket, config->api_group, keeper});
   api::ApiSocket read_socket({config->read_api_socket(), "", keeper, 0666});
@@ -279,6 +296,8 @@ int main(int argc, char** argv) {
   app.add_flag(
       "--shutdown", arguments.shutdown,
       "stop all containers for the machine's shutdown and exit; send SIGPWR instead if skepd runs");
+  app.add_flag("--check", arguments.check,
+               "read the configuration, try to load each driver, and exit");
   app.add_flag("--print-default-config", print_config, "print a commented configuration and exit");
   app.footer(
       "Examples:\n"

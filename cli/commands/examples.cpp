@@ -291,8 +291,10 @@ skep ui --role read --valid-for 1h
 # Print the daemon's version
 skep version --format '{{.Server.Version}}'
 
-# See whether this node's drivers are ready
+# See which version of each driver the nodes run, and whether it is ready
 skep plugin ls
+# Watch what a driver logs on any node
+skep plugin logs --follow my-disk
 # Show the state of a driver that the daemon has loaded
 skep plugin inspect net-vxlan
 # Make a driver log in detail

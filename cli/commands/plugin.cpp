@@ -1,7 +1,7 @@
 // `skep plugin`: manages a daemon's drivers, and has tools for driver authors.
 //
-// `ls`, `reload` and `log-level` always address the node's own daemon, because plugins are per
-// machine.
+// On a manager, `ls` and `logs` cover all nodes unless --node names one. The other commands here address one
+// daemon. features/plugins has those that change the whole cluster.
 // SPDX-License-Identifier: Apache-2.0
 #include <unistd.h>
 
@@ -13,6 +13,8 @@
 #include <filesystem>
 #include <map>
 #include <nlohmann/json.hpp>
+#include <set>
+#include <thread>
 
 #include "cli/commands/commands.hpp"
 #include "cli/output/listing.hpp"
@@ -211,8 +213,8 @@ int start_kit(const PluginTestOptions& given, Strings arguments) {
   if (!error) execv((self.parent_path() / kKitProgram).c_str(), pointers.data());
   if (errno == ENOENT) execvp(kKitProgram, pointers.data());
   if (errno == ENOENT) {
-    std::fprintf(stderr, "%s is neither beside skep nor in PATH; `./dev build %s` builds it\n",
-                 kKitProgram, kKitProgram);
+    std::fprintf(stderr, "%s is neither beside skep nor in PATH; the SDK's archive has it\n",
+                 kKitProgram);
   } else {
     std::fprintf(stderr, "can't start %s: %s\n", kKitProgram, std::strerror(errno));
   }
@@ -238,7 +240,7 @@ void add_plugin_test(const Command& group) {
   command.run([&](const Strings& files) -> Result<int> { return start_kit(options, files); });
 }
 
-// --- ls, reload and log-level
+// --- ls, logs, reload and log-level
 
 constexpr size_t kStateCharacters = 60;
 
@@ -248,9 +250,18 @@ struct PluginListOptions {
   bool no_trunc = false;
 };
 
+// Whether a command covers all nodes.
+Result<bool> covers_cluster(const Daemon& daemon) {
+  if (daemon.node) return false;
+  SKEP_TRY_ASSIGN(const Json info, daemon.get("/info"));
+  return flag_at(info, "/Swarm/ControlAvailable");
+}
+
 Result<int> list(const PluginListOptions& options, const Daemon& daemon) {
-  SKEP_TRY_ASSIGN(const Json answer, daemon.get("/skep/v1/plugins"));
-  std::vector<Json> rows = plugin_rows(answer);
+  SKEP_TRY_ASSIGN(const bool is_cluster, covers_cluster(daemon));
+  SKEP_TRY_ASSIGN(const Json answer,
+                  daemon.get(is_cluster ? "/skep/v1/drivers" : "/skep/v1/plugins"));
+  std::vector<Json> rows = is_cluster ? cluster_driver_rows(answer) : plugin_rows(answer);
   // Shorten the state message only in a table. Other formats are for programs, which need it whole.
   const bool as_table = options.format.value_or("table").starts_with("table");
   for (Json& row : rows) {
@@ -258,19 +269,25 @@ Result<int> list(const PluginListOptions& options, const Daemon& daemon) {
       row["State"] = ellipsis(text_at(row, "/State"), kStateCharacters);
   }
   if (options.quiet && !options.format) {
-    for (const Json& row : rows) std::printf("%s\n", text_at(row, "/Name").c_str());
+    std::set<std::string> names;
+    for (const Json& row : rows) names.insert(text_at(row, "/Name"));
+    for (const std::string& name : names) say(name);
     return 0;
   }
-  const std::vector<Column> columns = {
+  std::vector<Column> columns = {
       {"NAME", "Name"},           {"ID", "ID"},       {"VERSION", "Version"},  {"KIND", "Kind"},
       {"ISOLATION", "Isolation"}, {"STATE", "State"}, {"RESTARTS", "Restarts"}};
+  if (is_cluster) {
+    columns = {{"NAME", "Name"},     {"VERSION", "Version"}, {"KIND", "Kind"},
+               {"SOURCE", "Source"}, {"NODES", "Nodes"},     {"STATE", "State"}};
+  }
   SKEP_TRY(print_listing(columns, rows, {.format = options.format}));
   return 0;
 }
 
 void add_plugin_list(const Command& group, const Daemon& daemon) {
   const Command command =
-      group.command("ls", "List the plugins of the node's daemon").alias("list");
+      group.command("ls", "List the drivers of all nodes, or of one node in detail").alias("list");
   PluginListOptions& options = command.own<PluginListOptions>();
   command.flag("-q,--quiet", options.quiet, "Only display names");
   command.flag("--no-trunc", options.no_trunc, "Do not truncate the output");
@@ -282,6 +299,79 @@ std::string path_of(const std::string& name, const char* action) {
   return "/skep/v1/plugins/" + url_escape(name) + "/" + action;
 }
 
+struct PluginLogOptions {
+  std::optional<uint64_t> tail;
+  bool follow = false;
+};
+
+// One node's part in `plugin logs`.
+struct LineSource {
+  Daemon daemon;
+  std::string prefix{};
+  int64_t last_number = 0;
+  std::string last_time{}, error{};
+};
+
+// Adds the node's new lines to `lines`, by their times. A restarted skepd counts from 1 again.
+Status read_lines(LineSource& source, const std::string& name,
+                  std::multimap<std::string, std::string>& lines) {
+  const int64_t after = std::max<int64_t>(source.last_number - 1, 0);
+  SKEP_TRY_ASSIGN(const Json answer,
+                  source.daemon.get(path_of(name, "logs") + "?after=" + std::to_string(after)));
+  if (answer.empty()) source.last_number = 0;
+  for (const Json& line : answer) {
+    const std::string time = text_at(line, "/time");
+    if (std::exchange(source.last_number, integer_at(line, "/number")) ==
+            integer_at(line, "/number") &&
+        time == source.last_time)
+      continue;
+    source.last_time = time;
+    lines.emplace(time, time.substr(0, 23) + "Z " + source.prefix + text_at(line, "/level") + ": " +
+                            text_at(line, "/text"));
+  }
+  return {};
+}
+
+Result<int> show_lines(const PluginLogOptions& options, const std::string& name,
+                       const Daemon& daemon) {
+  SKEP_TRY_ASSIGN(const bool is_cluster, covers_cluster(daemon));
+  std::vector<LineSource> sources;
+  SKEP_TRY_ASSIGN(const Json nodes,
+                  is_cluster ? daemon.get("/nodes") : Result<Json>(Json::array()));
+  for (const Json& node : nodes) {
+    if (text_at(node, "/Status/State") == "ready")
+      sources.push_back(
+          {daemon.on_node(text_at(node, "/ID")), text_at(node, "/Description/Hostname") + " "});
+  }
+  if (sources.empty()) sources.push_back({daemon});
+  for (bool is_first = true;; is_first = false) {
+    std::multimap<std::string, std::string> lines;
+    std::vector<Error> errors;
+    for (LineSource& source : sources) {
+      const Status read = read_lines(source, name, lines);
+      if (!read) errors.push_back(read.error());
+      if (is_first && errors.size() == sources.size()) return fail(errors.front());
+      const std::string error =
+          read || read.error().kind == ErrorKind::not_found ? "" : read.error().message;
+      if (std::exchange(source.error, error) != error && !error.empty())
+        say("WARNING: " + error, stderr);
+    }
+    while (is_first && options.tail && lines.size() > *options.tail) lines.erase(lines.begin());
+    for (const auto& [time, text] : lines) say(text);
+    if (!options.follow) return 0;
+    std::this_thread::sleep_for(std::chrono::seconds(1));
+  }
+}
+
+void add_plugin_logs(const Command& group, const Daemon& daemon) {
+  const Command command =
+      group.command("logs", "Show a driver's latest lines from all nodes", "NAME");
+  PluginLogOptions& options = command.own<PluginLogOptions>();
+  command.flag("-f,--follow", options.follow, "Keep showing new lines");
+  command.number("-n,--tail", options.tail, "Show only this many lines (default: all)");
+  command.run([&](const Strings& words) { return show_lines(options, words[0], daemon); });
+}
+
 Result<int> reload(const std::string& name, const Daemon& daemon) {
   SKEP_TRY(daemon.stay_on_machine());
   SKEP_TRY_ASSIGN(const Json plugin, daemon.post_without_timeout(path_of(name, "reload")));
@@ -290,7 +380,7 @@ Result<int> reload(const std::string& name, const Daemon& daemon) {
   return 0;
 }
 
-Result<int> reload_balancers(const Daemon& daemon) {
+Result<int> reload_all(const Daemon& daemon) {
   SKEP_TRY(daemon.stay_on_machine());
   SKEP_TRY_ASSIGN(const Json answer, daemon.post_without_timeout("/skep/v1/plugins/reload"));
   std::printf("%s is the balancer in use\n", text_at(answer, "/lb/used").c_str());
@@ -311,16 +401,17 @@ Result<int> set_log_level(const Strings& arguments, const Daemon& daemon) {
 
 }  // namespace
 
-void add_plugin_commands(Command root, const Daemon& daemon) {
-  const Command group = root.group("plugin", "Manage and develop plugins");
+void add_plugin_commands(Command group, const Daemon& daemon) {
   add_plugin_list(group, daemon);
+  add_plugin_logs(group, daemon);
   add_plugin_inspect(group, daemon);
   group
       .command("reload",
-               "Reload a plugin's file and configuration, or without NAME the list of balancers",
+               "Reload a plugin's file and configuration, or without NAME load what is new in "
+               "skepd.toml",
                "[NAME]")
       .run([&](const Strings& arguments) {
-        return arguments.empty() ? reload_balancers(daemon) : reload(arguments[0], daemon);
+        return arguments.empty() ? reload_all(daemon) : reload(arguments[0], daemon);
       });
   group
       .command("log-level", "Set a plugin's log level: debug, info, warning or error", "NAME LEVEL")

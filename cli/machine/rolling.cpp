@@ -282,9 +282,14 @@ Status upgrade_machines(const Daemon& selected, const Options& options, const St
 Status reboot_machines(const Daemon& selected, const Options& options, const Strings& names) {
   const std::string own_boot = os::read_or_empty("/proc/sys/kernel/random/boot_id");
   const auto is_needed = [&](Machine& machine) -> Result<bool> {
-    if (!own_boot.starts_with(machine.facts().boot_id)) return true;
-    return fail(ErrorKind::precondition,
-                "its reboot would end this command: run it on another computer");
+    if (own_boot.starts_with(machine.facts().boot_id))
+      return fail(ErrorKind::precondition,
+                  "its reboot would end this command: run it on another computer");
+    if (options.ignore_problems) return true;
+    const Result<std::string> checked = machine.run("PATH=$PATH:/opt/skep/bin skepd --check 2>&1");
+    if (checked) return true;
+    return fail(checked.error().kind,
+                checked.error().message + "; mend that first, or pass --ignore-problems");
   };
   const Restart restart{
       .is_needed = is_needed,

@@ -215,8 +215,9 @@ ProgressStep Progress::step(const ProgressView& view, model::WallTime now) {
   // In two stages of an update the tasks would show no progress, so show only the update's message.
   // While the update waits for another service, no new task exists yet. During a rebalance, new
   // tasks have the same spec as old ones.
-  shows_message_ =
-      view.update_stage == model::kAwaitsService || view.update_stage == model::kRebalancing;
+  shows_message_ = view.update_stage == model::kAwaitsService ||
+                   view.update_stage == model::kAwaitsBalancer ||
+                   view.update_stage == model::kRebalancing;
   if (shows_message_) return {.lines = {{.name = "overall progress", .text = view.update_message}}};
   draw_tasks(view, step.lines);
   if (complete_ && converged_at_ && now - *converged_at_ >= view.monitor) {

@@ -126,6 +126,23 @@ std::vector<Json> plugin_rows(const Json& answer) {
   return rows;
 }
 
+std::vector<Json> cluster_driver_rows(const Json& answer) {
+  std::vector<Json> rows;
+  for (Json row : answer) {
+    const auto names = array_at(row, "/Nodes").get<std::vector<std::string>>();
+    const int64_t count = integer_at(row, "/Count"), more = count - std::ssize(names);
+    row["Nodes"] =
+        flag_at(row, "/IsOnAll") && count > 1
+            ? fmt::format("all {}", count)
+            : model::join(names, ", ") + (more > 0 ? fmt::format(" and {} more", more) : "");
+    row["State"] =
+        with_reason(text_at(row, "/Health") + (flag_at(row, "/InUse") ? " (in use)" : ""),
+                    text_at(row, "/Reason"));
+    rows.push_back(std::move(row));
+  }
+  return rows;
+}
+
 std::string plugin_page(const Json& plugin) {
   std::string out;
   const auto line = [&out](const char* name, const std::string& value) {

@@ -19,6 +19,8 @@ std::string plugin_state(const Json& plugin);
 // The plugin's kind, such as "volume", from its first interface other than skep.base; "-" if none.
 std::string plugin_kind(const Json& plugin);
 
+// Rows for `skep plugin ls` on a manager (Name, Version, Kind, Source, Nodes, State), from GET /skep/v1/drivers.
+std::vector<Json> cluster_driver_rows(const Json& answer);
 // Rows for `skep plugin ls` (Name, ID, Version, Kind, Isolation, State, Restarts), sorted by name.
 // If there are several balancers, the one in use is marked.
 std::vector<Json> plugin_rows(const Json& answer);

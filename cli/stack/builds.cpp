@@ -7,9 +7,9 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "cli/commands/image_files.hpp"
 #include "cli/grammar/grammar.hpp"
 #include "cli/output/terminal.hpp"
-#include "cli/stack/image_files.hpp"
 #include "core/rules/constraint.hpp"
 #include "core/rules/image_reference.hpp"
 #include "core/rules/platforms.hpp"
@@ -252,8 +252,8 @@ Status build_images(const Daemon& daemon, const BuildRequest& request) {
     }
   }
   for (const auto& [name, platforms] : images) {
-    SKEP_TRY_ASSIGN(const std::string report, files.push(daemon, request.stack, name, platforms));
-    say(report);
+    SKEP_TRY_ASSIGN(const PushedImage pushed, files.push(daemon, request.stack, name, platforms));
+    say(pushed.line);
   }
   return {};
 }

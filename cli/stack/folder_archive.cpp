@@ -10,7 +10,7 @@
 
 #include <filesystem>
 
-#include "cli/stack/image_files.hpp"
+#include "cli/commands/image_files.hpp"
 #include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 

@@ -6,10 +6,10 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/client/volume_data.hpp"
+#include "cli/commands/image_files.hpp"
 #include "cli/commands/stored_images.hpp"
 #include "cli/output/terminal.hpp"
 #include "cli/stack/folder_archive.hpp"
-#include "cli/stack/image_files.hpp"
 #include "cli/stack/project_files.hpp"
 #include "core/base/base64.hpp"
 #include "core/model/stack.hpp"

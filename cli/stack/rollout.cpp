@@ -171,7 +171,8 @@ Rollout::Verdict Rollout::judge(const Json& service, const Json& tasks, Watched&
       kind_ == Kind::deploy && watched.changed && update.starts_with("rollback");
   if (update.ends_with("paused") || was_undone)
     return {ProgressEnd::failed, error.empty() ? message : error};
-  if (text_at(service, "/UpdateStatus/Stage") == model::kAwaitsService)
+  if (const std::string stage = text_at(service, "/UpdateStatus/Stage");
+      stage == model::kAwaitsService || stage == model::kAwaitsBalancer)
     return {ProgressEnd::waiting, message};
 
   const int64_t desired = desired_tasks(service);

@@ -11,6 +11,7 @@
 #include "core/rules/allowed_clients.hpp"
 #include "core/rules/encryption.hpp"
 #include "core/rules/networks.hpp"
+#include "core/rules/plugins.hpp"
 #include "core/rules/task_templates.hpp"
 #include "core/store/tags.hpp"
 #include "core/templates/template.hpp"
@@ -21,6 +22,10 @@ namespace {
 
 bool has_balancer(const store::Row<model::Node>& node) {
   return node && model::has_balancer(*node);
+}
+
+bool has_private_tunnel(const store::Row<model::Node>& node) {
+  return node && model::has_private_tunnel(*node);
 }
 
 // Whether the node was deliberately configured without an overlay driver. False if the node reports
@@ -129,7 +134,9 @@ bool affects_tasks(const store::Replaced<model::Node>& change) {
   const auto& [before, after] = change;
   return live_address(before) != live_address(after) ||
          inner_address(before) != inner_address(after) ||
-         has_balancer(before) != has_balancer(after) || !same_for_templates(before, after);
+         has_balancer(before) != has_balancer(after) ||
+         has_private_tunnel(before) != has_private_tunnel(after) ||
+         !same_for_templates(before, after);
 }
 
 // Whether a change to a service requires recomputing the TaskEntry of each of its tasks. If the
@@ -449,6 +456,7 @@ Index::Entries Index::entries_of(const model::Task& task) const {
   // forwards the traffic of a published port over the last hop to the task.
   TaskEntry& published = add(ingress_, task.status.local_address, has_balancer(host));
   published.own_ports = std::move(ports);
+  published.private_tunnel = has_private_tunnel(host);
   return entries;
 }
 

@@ -9,6 +9,7 @@
 #include "core/base/address.hpp"
 #include "core/model/feature_level.hpp"
 #include "core/model/mount_spec.hpp"
+#include "core/model/plugins.hpp"
 #include "core/model/ports.hpp"
 #include "core/model/spec_parts.hpp"
 
@@ -96,6 +97,11 @@ struct NodeDescription {
   // The names and ids of the volume drivers whose volumes are the same on all nodes. Only a
   // manager is believed.
   std::vector<std::string> shared_drivers{};
+  std::vector<DriverReport> drivers{};
+  std::vector<PluginOutcome> plugin_outcomes{};
+  std::string start_error{};  // what will go wrong when skepd next starts; empty: nothing known
+  // A balancer has rules in this node's kernel, and doesn't work. They still lead to the tasks of that time.
+  bool has_frozen_rules = false;
   bool operator==(const NodeDescription&) const = default;
 };
 

@@ -161,6 +161,7 @@ struct Cluster {
       failing_sites{};  // services whose last requests via the proxy all failed
   Backups backups{};
   Notifications notifications{};
+  std::vector<InstalledPlugin> plugins{};  // sorted by name
   bool operator==(const Cluster&) const = default;
 };
 
@@ -262,6 +263,9 @@ struct Node {
   bool is_down() const { return status.state == NodeState::down; }
   // Whether the node has left the cluster by itself, as opposed to falling silent.
   bool has_left() const { return is_down() && !status.down_since; }
+  std::string shown_name() const {
+    return description.hostname.empty() ? id.str() : description.hostname;
+  }
   bool is_drained() const { return spec.availability == NodeAvailability::drain; }
   bool is_shutting_down() const { return description.shutting_down; }
 };

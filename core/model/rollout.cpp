@@ -11,6 +11,7 @@ namespace skep::model {
 void Rollout::enter(Phase next, std::string next_note) {
   phase = next;
   note = std::move(next_note);
+  held_by.clear();
   completed_at = {};
   slots_expected = slots_missing = 0;
 }
@@ -56,6 +57,7 @@ std::string_view update_state_name(const Rollout& rollout) {
 std::string_view rollout_stage(const Service& service) {
   if (!service.rollout) return {};
   if (service.wait) return kAwaitsService;
+  if (!service.rollout->held_by.empty()) return kAwaitsBalancer;
   if (service.rollout->phase == Rollout::Phase::awaits_promotion) return kAwaitsPromotion;
   return is_rebalancing(service) ? kRebalancing : "";
 }
@@ -64,6 +66,9 @@ std::string rollout_message(const Service& service) {
   if (!service.rollout) return {};
   if (service.wait) return wait_message(*service.wait);
   const Rollout& rollout = *service.rollout;
+  if (!rollout.held_by.empty())
+    return "waiting for the balancer of " + rollout.held_by +
+           ", whose rules would still lead to the old tasks; mend it, or drain that node";
   if (!rollout.note.empty()) return rollout.note;  // always set if paused or abandoned
   constexpr const char* kKinds[] = {"update", "rollback", "rebalance"};
   const std::string kind = kKinds[static_cast<size_t>(rollout.kind)];

@@ -50,6 +50,8 @@ struct Rollout {
   uint64_t slots_expected = 0;
   uint64_t slots_missing = 0;
   std::string note;  // shown instead of the phase's usual message, for example to name a failure
+  // The host name of a node whose balancer's rules are frozen. No task is replaced while it is set.
+  std::string held_by{};
   bool operator==(const Rollout&) const = default;
 
   bool is_active() const { return phase == Phase::rolling || phase == Phase::awaits_promotion; }
@@ -92,10 +94,11 @@ bool has_reached_spec(const Service& service);
 // Docker's name for the state: "updating", "rollback_paused", ...
 std::string_view update_state_name(const Rollout& rollout);
 // Tells clients what a service in Docker's update state "updating" is doing: waiting for another
-// service, waiting for `skep service promote`, or rebalancing. Returns the matching constant below,
+// service, a balancer or `skep service promote`, or rebalancing. Returns the matching constant below,
 // or "" if none applies.
 std::string_view rollout_stage(const Service& service);
 inline constexpr std::string_view kAwaitsService = "awaits_service";
+inline constexpr std::string_view kAwaitsBalancer = "awaits_balancer";
 inline constexpr std::string_view kAwaitsPromotion = "awaits_promotion";
 inline constexpr std::string_view kRebalancing = "rebalancing";
 // The status message for clients, such as "update in progress". Empty if there is no rollout.

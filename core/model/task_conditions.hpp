@@ -53,6 +53,7 @@ struct ErrorCauses {
   bool out_of_memory = false;  // the kernel killed the program
   bool resources = false;      // a node can't cover the task's reservations
   bool constraints = false;    // a node doesn't meet the task's constraints
+  bool exhausted = false;      // a disk or a pool of its node is used up
   bool operator==(const ErrorCauses&) const = default;
 };
 

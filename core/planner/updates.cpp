@@ -14,6 +14,7 @@
 #include "core/requests/stack_requests.hpp"
 #include "core/rules/constraint.hpp"
 #include "core/rules/modes.hpp"
+#include "core/rules/plugins.hpp"
 #include "core/update/rolling.hpp"
 
 namespace skep::planner {
@@ -53,6 +54,9 @@ class Updates final : public Module {
   // or a constraint may have begun to move a task off the node.
   void on_node(const store::View& view, const Change<model::Node>& change) override {
     const auto& [before, after] = change;
+    if (before && model::holds_updates(*before) && !(after && model::holds_updates(*after))) {
+      for (const auto& one : updaters_) due_.insert(one.first);
+    }
     if (!before || (after && !model::fit_may_differ(*before, *after))) return;
     const bool is_up = after && !after->is_down();
     const bool was_out = before->is_down() || before->is_drained() || before->is_shutting_down() ||

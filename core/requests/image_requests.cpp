@@ -12,6 +12,7 @@
 #include "core/rules/image_reference.hpp"
 #include "core/rules/mounts.hpp"
 #include "core/rules/platforms.hpp"
+#include "core/rules/plugins.hpp"
 #include "core/rules/project_folders.hpp"
 
 namespace skep::requests {
@@ -31,7 +32,8 @@ namespace {
 // its commit replaces no name, and would fill the list.
 constexpr std::chrono::hours kUploadKept{6};
 
-// The stored images in use. Maps each image reference, as a spec has it, to one service using it.
+// The stored images in use. Maps each image reference, as a spec has it, to one user of it,
+// such as "service web".
 std::map<std::string, std::string> used_images(const store::View& view, ImageUse use) {
   std::map<std::string, std::string> used;
   view.each_service([&](const store::Row<model::Service>& service) {
@@ -49,14 +51,22 @@ std::map<std::string, std::string> used_images(const store::View& view, ImageUse
     });
     for (const uint64_t version : versions) {
       if (const auto spec = view.spec({service->id, version})) {
-        for (const std::string& image : images_of(*spec)) used.emplace(image, service->name);
+        for (const std::string& image : images_of(*spec))
+          used.emplace(image, "service " + service->name);
       }
     }
   });
+  for (const model::InstalledPlugin& plugin : view.cluster()->plugins) {
+    for (const model::PluginRelease* release : {&plugin.current, &plugin.next, &plugin.previous}) {
+      if (!release->image.empty())
+        used.emplace(model::plugin_image_name(plugin.name) + "@" + release->image,
+                     "plugin " + plugin.name);
+    }
+  }
   if (use == ImageUse::present) return used;
   view.each<model::StackRevision>([&](const store::Row<model::StackRevision>& revision) {
     for (const model::ServiceSpec& spec : revision->services) {
-      for (const std::string& image : images_of(spec)) used.emplace(image, spec.name);
+      for (const std::string& image : images_of(spec)) used.emplace(image, "service " + spec.name);
     }
   });
   return used;
@@ -216,7 +226,7 @@ Status remove_stored_image(store::Draft& draft, const std::string& reference, Im
     return fail(ErrorKind::not_found,
                 "the managers store no image " + reference + "; see `skep image ls --cluster`");
   for (const ImageUse use : {ImageUse::present, spared}) {
-    for (const auto& [image, service] : used_images(draft, use)) {
+    for (const auto& [image, user] : used_images(draft, use)) {
       const bool loses_build =
           find_stored_image(before->images, image) && !find_stored_image(cluster.images, image);
       // Also refuse to remove the name by which a service refers to the image, even if the image
@@ -225,9 +235,9 @@ Status remove_stored_image(store::Draft& draft, const std::string& reference, Im
           has_under_its_name(before->images, image) && !has_under_its_name(cluster.images, image);
       if (!loses_build && !loses_name) continue;
       return fail(ErrorKind::conflict, use == ImageUse::present
-                                           ? "image " + reference + " is used by service " + service
-                                           : "a rollback of service " + service + " needs image " +
-                                                 reference + "; use --force to remove it anyway");
+                                           ? "image " + reference + " is used by " + user
+                                           : "a rollback of " + user + " needs image " + reference +
+                                                 "; use --force to remove it anyway");
     }
   }
   draft.put(std::move(cluster));

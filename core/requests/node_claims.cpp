@@ -166,6 +166,8 @@ void accept_description(const store::View& view, model::Node& node,
   bound(claimed.standalone_volumes, "volumes of standalone containers");
   bound(claimed.shared_drivers, "shared volume drivers");
   bound(claimed.cluster_drivers, "drivers of cluster volumes");
+  bound(claimed.drivers, "reports of drivers");
+  bound(claimed.plugin_outcomes, "reports of installed plugins");
   claimed.hostname = granted_hostname(view, node, claimed.hostname, messages);
   std::string driver_refusal;
   std::erase_if(claimed.cluster_drivers, [&](const model::ClusterDriver& driver) {

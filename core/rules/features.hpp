@@ -74,6 +74,15 @@ struct RestoreContext {
   std::function<void(const std::string& service, std::string& constraint)> rewrite_constraint;
 };
 
+// Something that must be in place before a whole restore fills any volume, such as a volume's driver.
+struct RestorePrerequisite {
+  std::string title;                   // "plugin my-disk 1.2.0"
+  std::optional<StoredImage> image{};  // of the backup; it is stored first
+  FeatureRequest request{};
+  // Whether the request has had its effect yet. An error means that it won't.
+  std::function<Result<bool>(const store::View&)> is_met{};
+};
+
 struct FeatureRules {
   std::string_view name;  // of its check in `skep status`, and in its requests
   std::span<const FeatureLabel> labels{};
@@ -105,6 +114,8 @@ struct FeatureRules {
                         std::vector<status::Problem>& problems) = nullptr;
   // The requests that bring its state from a backup into a new cluster.
   std::vector<FeatureRequest> (*restore)(const RestoreContext& context) = nullptr;
+  // The part of that which comes before the volumes, in order. Only what the cluster still lacks.
+  std::vector<RestorePrerequisite> (*restore_first)(const RestoreContext& context) = nullptr;
 };
 
 // The features of this program. skepd defines this function in daemon/features.cpp. A program that

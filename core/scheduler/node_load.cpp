@@ -103,8 +103,10 @@ void NodeLoads::note_failure(const Task& before, const Task& after) {
   std::erase_if(it->second.failures,
                 [&](const auto& entry) { return now - entry.second.back() >= kFailureWindow; });
   std::vector<model::WallTime>& times = it->second.failures[{after.service, after.spec_version}];
-  times.push_back(now);
-  if (times.size() > kFailuresThatCount) times.erase(times.begin());
+  // A node that is full would refuse the next tasks too, so one refusal is enough.
+  const model::TaskCondition* failure = after.status.conditions.find(model::ConditionKind::failed);
+  times.insert(times.end(), failure && failure->causes.exhausted ? kFailuresThatCount : 1, now);
+  while (times.size() > kFailuresThatCount) times.erase(times.begin());
 }
 
 }  // namespace skep::scheduler

@@ -481,6 +481,8 @@ std::vector<Problem> problems_of(const store::View& view, const model::Service& 
     add(Level::warning, Check::updates, change + " is paused",
         missing ? Reason{"correct the service, or roll it back"}
                 : failure_of_update(view, service));
+  } else if (!update.held_by.empty()) {
+    add(Level::warning, Check::updates, change + " is on hold", {model::rollout_message(service)});
   } else if ((service.rollout && service.wait) ||
              update.phase == model::Rollout::Phase::awaits_promotion) {
     if (!is_brief_wait(service, update.started_at, now))

@@ -32,10 +32,6 @@ std::string share(size_t some, size_t all, const std::string& what) {
   return fmt::format("{} of {} {}", some, all, what);
 }
 
-std::string name_of(const model::Node& node) {
-  return node.description.hostname.empty() ? node.id.str() : node.description.hostname;
-}
-
 std::string why_down(const model::Node& node, model::WallTime now) {
   const model::NodeStatus& status = node.status;
   if (!status.down_since || node.is_shutting_down() || status.may_be_rebooting)
@@ -89,8 +85,11 @@ class Assessment {
   // Records a problem of a node. Its message is the node's name followed by `what`.
   void add(Check check, const model::Node& node, const std::string& what, const std::string& why,
            Level level = Level::warning) {
-    report_.problems.push_back(
-        {level, check, {"node", node.id.str(), name_of(node)}, name_of(node) + " " + what, why});
+    report_.problems.push_back({level,
+                                check,
+                                {"node", node.id.str(), node.shown_name()},
+                                node.shown_name() + " " + what,
+                                why});
     if (check == Check::quorum || node.is_down()) report_.problems.back().topic = kDownTopic;
   }
 
@@ -133,8 +132,8 @@ class Assessment {
           fmt::format("{0}{2}, or if it is lost for good, run `skep node demote {1}` "
                       "and `skep node rm {1}`, and add another manager",
                       reachable <= majority ? "if one more fails, the quorum is lost; " : "",
-                      name_of(*node), remedy));
-    return name_of(*leader) + " leads; " + share(reachable, managers, "managers reachable") +
+                      node->shown_name(), remedy));
+    return leader->shown_name() + " leads; " + share(reachable, managers, "managers reachable") +
            (managers == 2 ? "; if either fails, the quorum is lost, so add a third" : "");
   }
 
@@ -167,7 +166,7 @@ class Assessment {
     std::map<std::string, std::vector<std::string>> users;
     for (const store::Row<model::Node>& node : ready_) {
       if (const NodeHealth* health = node_health_of(*node); health && !health->bundled.empty())
-        users[health->bundled.substr(0, kListBytesMax)].push_back(name_of(*node));
+        users[health->bundled.substr(0, kListBytesMax)].push_back(node->shown_name());
     }
     std::string text;
     size_t shown = 0;
@@ -296,7 +295,7 @@ class Assessment {
       const NodeHealth* health = node_health_of(*node);
       if (!health) continue;
       const int64_t percent = health->disk_percent;
-      if (!fullest || percent > fullest->first) fullest.emplace(percent, name_of(*node));
+      if (!fullest || percent > fullest->first) fullest.emplace(percent, node->shown_name());
       const bool is_critical = percent >= kDiskCriticalPercent || !health->disk_error.empty();
       if (!is_critical && percent < kDiskWarningPercent) continue;
       add(Check::disks, *node, fmt::format("has a disk that is {} % full", percent),

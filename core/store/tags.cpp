@@ -8,6 +8,7 @@
 #include "core/rules/features.hpp"
 #include "core/rules/network_attachments.hpp"
 #include "core/rules/networks.hpp"
+#include "core/rules/plugins.hpp"
 #include "core/rules/ties.hpp"
 #include "core/store/view.hpp"
 
@@ -121,6 +122,7 @@ Tags tags_of(const View&, const model::Node& node) {
   if (node.description.clear_tunnel == model::TunnelState::cut_off ||
       node.description.encrypted_tunnel == model::TunnelState::cut_off)
     tags.emplace_back(kCutOffTag);
+  if (model::holds_updates(node)) tags.emplace_back(kHoldsUpdatesTag);
   return tags;
 }
 

@@ -26,6 +26,8 @@ inline constexpr std::string_view kManagerTag = "manager";
 // The index key for finding the nodes which report that one of their tunnels for overlay traffic
 // reaches no other node.
 inline constexpr std::string_view kCutOffTag = "cut off";
+// The index key of the nodes for which model::holds_updates() is true.
+inline constexpr std::string_view kHoldsUpdatesTag = "holds updates";
 // The ingress network.
 inline constexpr std::string_view kIngressTag = "ingress";
 // The index key for finding the services that have a host-mode port whose number is left for each

@@ -9,6 +9,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/store/tags.hpp"
 #include "core/update/rollback.hpp"
 
 namespace skep::update {
@@ -32,6 +33,13 @@ constexpr size_t kRoomRetries = 16;
 // Copies the first `count` slots of `from` to `to`.
 void add_first(size_t count, const std::set<model::Slot>& from, std::set<model::Slot>& to) {
   std::copy_n(from.begin(), std::min(count, from.size()), std::inserter(to, to.end()));
+}
+
+// The host name of a node whose frozen rules may lead to the service's present tasks, or "".
+std::string frozen_node(const store::View& view, const model::Service& service) {
+  if (service.ports.empty() && service.virtual_ips.empty()) return {};
+  const auto nodes = view.tagged<model::Node>(store::kHoldsUpdatesTag);
+  return nodes.empty() ? "" : nodes[0]->shown_name();
 }
 
 }  // namespace
@@ -391,6 +399,11 @@ Updater::Outcome Updater::Pass::run() {
   if (rolls && !pass_.is_adopting() && failed_too_often(with(Mark::swapping))) {
     apply_failure_action();
     return Outcome::watching;
+  }
+  if (rolls && pass_.rollout->phase == Phase::rolling) {
+    const bool has_work = !due_slots().empty() || has(Mark::swapping);
+    pass_.rollout->held_by = has_work ? frozen_node(pass_.draft, *pass_.service) : "";
+    if (!pass_.rollout->held_by.empty()) return Outcome::watching;
   }
   if (!swap_slots()) return Outcome::unfinished;
   if (rolls) return roll();

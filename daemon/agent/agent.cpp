@@ -33,6 +33,7 @@
 #include "daemon/base/clock.hpp"
 #include "daemon/base/folders.hpp"
 #include "daemon/base/log.hpp"
+#include "daemon/drivers/plugin.hpp"
 #include "daemon/storage/file_system.hpp"
 #include "daemon/storage/nameless_file.hpp"
 #include "daemon/version.hpp"
@@ -307,6 +308,38 @@ class NodeAgent final : public Agent {
   void add_volume_driver(NamedVolumeDriver driver) override {
     node_.volumes.driver_set().add(std::move(driver));
   }
+  void add_network_driver(std::string name, drivers::NetworkDriver& driver) override {
+    node_.networks.add_driver(name, driver);
+  }
+  void add_balancer(std::string name, drivers::BalancerDriver& driver) override {
+    if (cluster_.plane().balancers().add(name, &driver)) follow_balancer();
+  }
+  void follow_balancer() override {
+    if (cluster_.plane().configured()) cluster_.resend();
+  }
+  void remove_driver(const drivers::Plugin& plugin) override {
+    node_.volumes.driver_set().remove(plugin);
+    std::erase_if(node_.networks.offered, [&](const std::string& name) {
+      return node_.networks.all_drivers.others.at(name)->plugin() == &plugin;
+    });
+  }
+  DriverUse use_of(const drivers::Plugin& plugin) const override {
+    DriverUse use;
+    for (const auto& driver : node_.volumes.driver_set().all()) {
+      if (driver->named.driver->plugin() != &plugin) continue;
+      const VolumeHolders volumes = node_.volumes.driver_set().holders_at(*driver);
+      use.has_objects = !volumes.empty();
+      use.is_busy =
+          std::ranges::any_of(volumes, [](const auto& one) { return !one.second.empty(); });
+      if (!driver->ready)
+        use.restored = fail(ErrorKind::unavailable,
+                            driver->error.empty() ? "it hasn't listed its volumes" : driver->error);
+      return use;
+    }
+    use.has_objects = node_.networks.has_networks_of(plugin);
+    use.is_busy = use.has_objects || cluster_.plane().balancers().has_rules(plugin.name());
+    return use;
+  }
   NodeResources resources() override {
     return {*containers_, node_.images, node_.volumes, node_.networks,
             node_.events, standalone_,  *access_,      copies_};
@@ -340,6 +373,7 @@ class NodeAgent final : public Agent {
       model::append_item(node.error, "; ", node_.runtime_status.error);
     }
     cluster_.plane().describe_key(node);
+    cluster_.plane().balancers().describe(node);
     cluster_.probes().describe(node);
     return node;
   }

@@ -37,6 +37,12 @@
 
 namespace skep::agent {
 
+struct DriverUse {
+  bool has_objects = false;  // volumes or networks
+  bool is_busy = false;      // a container uses one of them, or a balancer has rules in the kernel
+  Status restored;           // fails until a volume driver has listed and restored its volumes
+};
+
 class Agent {
  public:
   using Report = std::function<void(std::vector<TaskReport>)>;
@@ -115,8 +121,18 @@ class Agent {
   virtual NodeResources resources() = 0;
   // Asks the volume drivers again what they support.
   virtual void refresh_volume_drivers() = 0;
-  // Adds a driver that appeared after start(). It must outlive the agent.
+  // These add a driver that appeared after start(). It must outlive the agent. A network driver's `name` is
+  // the one that users give, and a balancer's is the configured one.
   virtual void add_volume_driver(NamedVolumeDriver driver) = 0;
+  virtual void add_network_driver(std::string name, drivers::NetworkDriver& driver) = 0;
+  virtual void add_balancer(std::string name, drivers::BalancerDriver& driver) = 0;
+  // Stops offering the driver. Its volumes and networks stay on record, for its return.
+  virtual void remove_driver(const drivers::Plugin& plugin) = 0;
+  // What this node has of the driver.
+  virtual DriverUse use_of(const drivers::Plugin& plugin) const = 0;
+  // Call when NetworkDrivers::balancer returns another driver, or its capabilities have changed. Does what
+  // swap_balancer() does, in the background.
+  virtual void follow_balancer() = 0;
 };
 
 // The description that this node reports to the managers: name, platform, resources, routes.

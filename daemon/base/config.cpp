@@ -16,13 +16,13 @@
 #include "core/rules/generic_resources.hpp"
 #include "core/rules/host_grants.hpp"
 #include "core/rules/networks.hpp"
+#include "core/rules/plugins.hpp"
 #include "lib/host/limits.hpp"
 #include "sdk/os/files.hpp"
 
 namespace skep::base {
 namespace {
 
-constexpr size_t kPluginNameMax = 63;  // bytes
 constexpr const char* kDefaultPath = "/etc/skep/skepd.toml";
 
 // An error that names the file and the line of `node`.
@@ -141,14 +141,6 @@ class Section {
   std::vector<std::string_view> known_;
 };
 
-// A plugin's name is restricted because it is used as a folder name and in API paths.
-bool is_plugin_name(std::string_view name) {
-  return !name.empty() && name.size() <= kPluginNameMax && name.front() != '-' &&
-         std::all_of(name.begin(), name.end(), [](char c) {
-           return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '-';
-         });
-}
-
 Status read_limits(const toml::table& table, std::string path, std::string_view origin,
                    PluginSection& plugin) {
   Section section(table, std::move(path), origin);
@@ -165,7 +157,7 @@ Status read_plugins(const toml::table& table, std::string_view origin, Config& c
     Section section(*section_table, path, origin);
     PluginSection plugin;
     plugin.name = key.str();
-    if (!is_plugin_name(plugin.name)) {
+    if (!model::is_plugin_name(plugin.name)) {
       return error_at(origin, node,
                       "a plugin's name must be 1 to 63 characters of a-z, 0-9 and '-', and begin "
                       "with a letter or digit; got '" +
@@ -189,15 +181,21 @@ Status read_plugins(const toml::table& table, std::string_view origin, Config& c
           "'" + path + ".isolation' must be process or in-process, not '" + plugin.isolation + "'");
     }
     if (limits) SKEP_TRY(read_limits(*limits, path + ".limits", origin, plugin));
-    if (plugin.path.empty()) return error_at(origin, node, "'" + path + ".path' is missing");
+    const bool needs_path = !plugin.sha256.empty() || !plugin.isolation.empty() ||
+                            model::is_among(plugin.name, model::kShippedDrivers);
+    if (plugin.path.empty() && needs_path)
+      return error_at(origin, node, "'" + path + ".path' is missing");
     if (own) {
       std::ostringstream json;
       json << toml::json_formatter{*own};
       plugin.config_json = json.str();
     }
-    if (enabled) {
+    if (enabled && plugin.path.empty()) {
+      config.cluster_plugin_sections[plugin.name] = plugin;
+    } else if (enabled) {
       config.plugins[plugin.name] = std::move(plugin);
     } else {
+      config.cluster_plugin_sections[plugin.name].reset();
       config.plugins.erase(plugin.name);
       std::erase(config.balancers, plugin.name);
     }
@@ -280,11 +278,17 @@ void add_shipped_balancers(Config& config) {
 
 // Sets the list of balancers. Each entry is a plugin's name, with or without "lb-".
 Status name_balancers(const std::vector<std::string>& words, Config& config) {
-  if (words.empty()) return fail(ErrorKind::invalid, "must name at least one balancer");
+  if (words.empty()) return {};
+  config.names_balancers = true;
   config.balancers.clear();
+  const auto has_section = [&](const std::string& name) {
+    const auto other = config.cluster_plugin_sections.find(name);
+    return config.plugins.contains(name) ||
+           (other != config.cluster_plugin_sections.end() && other->second);
+  };
   for (const std::string& word : words) {
-    const std::string name = config.plugins.contains(word) ? word : "lb-" + word;
-    if (!config.plugins.contains(name)) {
+    const std::string name = has_section(word) ? word : "lb-" + word;
+    if (!has_section(name)) {
       return fail(ErrorKind::invalid,
                   "names '" + word +
                       "', which is disabled, or is not ebpf or ipvs and has no [plugins." + word +
@@ -310,7 +314,7 @@ Status read_network_drivers(const toml::table& table, std::string_view origin, C
   Section section(table, "network_drivers", origin);
   for (const auto& [key, node] : table) {
     const std::string name(key.str());
-    if (!is_plugin_name(name) || model::is_among(name, "host null")) {
+    if (!model::is_plugin_name(name) || model::is_among(name, "host null")) {
       return error_at(origin, node,
                       "a network driver's name consists of a-z, 0-9 and '-', and can't be host or "
                       "null; got '" +
@@ -341,6 +345,7 @@ Status read_drivers(Section& top, const toml::table& root, std::string_view orig
                     Config& config) {
   SKEP_TRY_ASSIGN(const toml::table* plugins, top.table("plugins"));
   if (plugins) SKEP_TRY(read_plugins(*plugins, origin, config));
+  SKEP_TRY(top.flag("cluster_plugins", config.cluster_plugins));
   std::vector<std::string> balancers;
   SKEP_TRY(top.texts("balancers", balancers));
   if (const toml::node* line = root.get("balancers")) {
@@ -505,10 +510,15 @@ services_may_use = []
 bridge_pools = ["172.20.0.0/14", "172.24.0.0/14", "172.28.0.0/15", "192.168.128.0/17"]
 
 # The balancers to try, in order. The first one that works on this kernel serves published ports and
-# virtual IPs. "ebpf" and "ipvs" need no `[plugins.NAME]` section. `skep plugin reload` applies a
-# change without a restart.
+# virtual IPs. "ebpf" and "ipvs" need no `[plugins.NAME]` section. If the list is empty, the node
+# tries the one of `skep plugin balancer`, and then these two. `skep plugin reload` applies a change
+# without a restart.
 # Example: balancers = ["ipvs"]
-balancers = ["ebpf", "ipvs"]
+balancers = []
+
+# Whether this node loads the drivers of `skep plugin install`. They run as root.
+# Example: cluster_plugins = false
+cluster_plugins = true
 
 # The folders in which Docker volume plugins, such as REX-Ray, put `NAME.sock`, `NAME.spec` or
 # `NAME.json`. Each plugin that is found there becomes the volume driver NAME.
@@ -633,13 +643,14 @@ full_below = "512m"
 
 # [plugins.NAME]
 # A further driver to load, or settings for a default driver. The other default drivers stay loaded.
+# A section without `path` is about the driver of `skep plugin install` that has this name.
 
 # Whether skepd loads the driver. Turn a default driver off if another one takes its place.
 # Example: enabled = false
 # Default: true
 
-# The driver's file. A relative path is looked up in the folder of the shipped drivers. This key is
-# required, except for the default drivers and the two shipped balancers.
+# The driver's file. A relative path is looked up in the folder of the shipped drivers. With this key,
+# the node ignores an installed driver of the same name.
 # Example: path = "/usr/local/lib/my-driver.so"
 
 # The SHA-256 checksum that the file must have. skepd refuses to load a file with another one.
@@ -654,7 +665,8 @@ full_below = "512m"
 # Example: debug = true
 # Default: false
 
-# The driver's own settings. Each driver defines its keys.
+# The driver's own settings. Each driver defines its keys. For an installed driver, they override
+# the cluster's settings of the same name.
 # Example: config = { max_volumes = 100 }
 
 # [plugins.NAME.limits]

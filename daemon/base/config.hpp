@@ -8,6 +8,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -58,6 +59,10 @@ struct Config {
   // The address ranges from which user-defined bridge networks get their subnets.
   std::vector<model::Cidr> bridge_pools = model::default_bridge_pools();
   std::map<std::string, PluginSection> plugins;  // by name
+  // Whether this node loads the plugins of `skep plugin install`.
+  bool cluster_plugins = true;
+  // The sections without a path, which are about such a plugin, by name. One that isn't enabled has no value.
+  std::map<std::string, std::optional<PluginSection>> cluster_plugin_sections;
   // Directories searched for Docker volume plugins.
   std::vector<std::string> volume_driver_dirs = {"/run/docker/plugins", "/etc/docker/plugins",
                                                  "/usr/lib/docker/plugins"};
@@ -66,6 +71,7 @@ struct Config {
   std::map<std::string, std::string> volume_drivers;  // each plugin's settings as JSON
   // The names of the balancer plugins, in the order in which they are tried.
   std::vector<std::string> balancers;
+  bool names_balancers = false;  // the file has that list, so the cluster's choice doesn't count
   // Maps each driver name for `docker network create -d NAME` to the plugin that implements it.
   // Each value is a key of `plugins`.
   std::map<std::string, std::string> network_drivers;

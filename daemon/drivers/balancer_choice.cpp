@@ -15,7 +15,8 @@ bool is_balancer(const DriverState& state) {
   return std::ranges::count(state.interfaces, std::string_view(SKEP_LB_1)) != 0;
 }
 
-// Why this plugin can't serve as the balancer; nullopt if it can.
+}  // namespace
+
 std::optional<std::string> reason_against(const DriverState& state) {
   if (state.refused) return state.refused->message;
   if (!is_balancer(state)) return "it is not a balancer (skep.lb/1)";
@@ -23,8 +24,6 @@ std::optional<std::string> reason_against(const DriverState& state) {
   if (state.probe == ProbeState::ready) return std::nullopt;
   return state.reason.empty() ? "it is not ready" : state.reason;
 }
-
-}  // namespace
 
 Status LbChoice::made() const {
   if (!name.empty()) return {};
@@ -40,7 +39,11 @@ Status LbChoice::made() const {
 
 LbChoice choose_balancer(const std::vector<std::string>& list,
                          const std::vector<DriverState>& drivers, const std::string& serving) {
-  LbChoice choice{serving};
+  const auto present = std::ranges::find(drivers, serving, &DriverState::name);
+  if (present != drivers.end() && present->unhealthy()) {
+    if (LbChoice next = choose_balancer(list, drivers, ""); next.made()) return next;
+  }
+  LbChoice choice{present != drivers.end() ? serving : ""};
   bool after_chosen = false;
   for (const std::string& name : list) {
     const auto state = std::ranges::find(drivers, name, &DriverState::name);
@@ -85,12 +88,6 @@ boost::asio::awaitable<Status> DriverSet::reload_balancers() {
     co_return fail(ErrorKind::unimplemented, "this node has no configuration to reload");
   }
   SKEP_CO_TRY_ASSIGN(std::vector<std::string> list, options_.fresh_lb());
-  for (const std::string& name : list) {
-    if (find(name)) continue;
-    co_return fail(
-        ErrorKind::conflict,
-        "plugin " + name + " is new in the configuration: that needs a restart of skepd");
-  }
   co_await probe();
   if (!lb_swap_.expired())
     co_return fail(ErrorKind::busy,
@@ -106,7 +103,8 @@ boost::asio::awaitable<Status> DriverSet::reload_balancers() {
   take_choice(std::move(choice));
   const Status swapped = co_await options_.swap_lb();
   if (swapped || swapped.error().kind == ErrorKind::conflict) co_return swapped;
-  if (before->name.empty() || before->name == lb_choice_.name) co_return swapped;
+  if (before->name.empty() || !state(before->name) || before->name == lb_choice_.name)
+    co_return swapped;
 
   const std::string outcome =
       before->name + " stays, because " + lb_choice_.name + " didn't come up";

@@ -1,10 +1,11 @@
 // Chooses this node's balancer: the first in the configured list that reports being ready.
 //
-// Switching balancers may drop connections, so it never happens automatically. The active balancer
-// stays chosen even if it fails later or an earlier one in the list becomes ready.
+// Switching balancers may drop connections. So the active balancer stays chosen if a probe fails, or if an earlier
+// one in the list becomes ready. It is replaced only once its process keeps dying, because its rules are then frozen.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -25,7 +26,11 @@ struct LbChoice {
   Status made() const;
 };
 
-// Keeps `serving`, the balancer in use, if there is one. Otherwise picks from the names in `list`.
+// Why this plugin can't serve as the balancer; nullopt if it can.
+std::optional<std::string> reason_against(const DriverState& state);
+
+// Keeps `serving`, the balancer in use, unless it is unhealthy and another is ready. Otherwise picks from the
+// names in `list`.
 LbChoice choose_balancer(const std::vector<std::string>& list,
                          const std::vector<DriverState>& drivers, const std::string& serving);
 

@@ -23,7 +23,8 @@ asio::awaitable<Status> BalancerDriver::endpoint_attach(BalancerEndpoint endpoin
                                           .addresses = {endpoint.address},
                                           .mac = endpoint.mac,
                                           .interface = endpoint.interface,
-                                          .task = endpoint.task});
+                                          .task = endpoint.task,
+                                          .node_address = endpoint.node_address});
 }
 
 asio::awaitable<Result<int64_t>> BalancerDriver::apply(std::string scope,

@@ -22,9 +22,10 @@ struct BalancerEndpoint {
   std::string endpoint;
   std::string netns;  // path; empty: the node itself
   std::string interface;
-  std::string address;    // CIDR
-  std::string mac;        // may be empty
-  std::string task = {};  // its name as a backend; empty for the node
+  std::string address;            // CIDR
+  std::string mac;                // may be empty
+  std::string task = {};          // its name as a backend; empty for the node
+  std::string node_address = {};  // only for the node
 };
 
 struct BalancerStats {
@@ -35,6 +36,9 @@ struct BalancerStats {
 class BalancerDriver : public BalancerClient {
  public:
   using BalancerClient::BalancerClient;
+
+  // Whether its capabilities lacked `common_tunnel` at its last probe.
+  bool has_private_tunnel = false;
 
   virtual Reply<void> endpoint_attach(BalancerEndpoint endpoint);
   // Whether the driver can publish a port on a single address, rather than on all of the node's.

@@ -15,6 +15,7 @@
 #include "clients/volume.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/drivers/plugin.hpp"
+#include "lib/schema/json_schema.hpp"
 #include "sdk/os/json.hpp"
 #include "skep/cpp/fields.hpp"
 
@@ -214,5 +215,16 @@ asio::awaitable<Status> Client::restore_done(std::vector<std::string> ids) {
 }
 
 #include "clients/methods.inc"
+
+Status Client::check_options(const std::map<std::string, std::string>& options) const {
+  const std::string text = plugin_ ? plugin_->facts().options_schema : "";
+  if (text.empty()) return {};
+  const Result<schema::JsonSchema> compiled = schema::JsonSchema::compile_text(text);
+  if (!compiled) return fail(compiled.error().within("its author must fix its options_schema"));
+  return compiled->check(json(options)).map_error([this](const Error& error) {
+    return Error{error.kind, "invalid option: " + error.message + "; `skep plugin inspect --json " +
+                                 plugin_->name() + "` has the options_schema"};
+  });
+}
 
 }  // namespace skep::drivers

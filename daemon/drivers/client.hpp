@@ -56,6 +56,11 @@ class Client {
 
   Plugin* plugin() const { return plugin_; }
 
+ protected:
+  // Checks a user's options for a new volume or network against the driver's options_schema. Errors: invalid.
+  // Requires: the driver has answered a call, since the schema is in its library.
+  Status check_options(const std::map<std::string, std::string>& options) const;
+
  private:
   Plugin* plugin_ = nullptr;
 };

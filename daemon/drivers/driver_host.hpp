@@ -38,6 +38,7 @@ struct RunReport {
   pid_t pid = 0;       // 0: it currently has no process of its own
   uint64_t restarts = 0;
   uint64_t recent_losses = 0;  // recent process deaths, counted by the circuit breaker
+  std::string last_loss = {};  // how its last process ended; empty if none has
 };
 
 // Opens and verifies the plugin file. Makes an immutable in-memory copy unless `debug` is set.

@@ -18,6 +18,7 @@
 #include <chrono>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -76,6 +77,9 @@ class DriverProcess final : public Callee,
   const std::string& how() const { return how_; }
   pid_t pid() const;
   base::MonoTime begun() const { return begun_; }
+
+  // The objects whose handles the driver has refused to restore, each with its message.
+  std::map<std::string, std::string> refused_handles;
 
  private:
   struct InFlight {

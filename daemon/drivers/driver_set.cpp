@@ -17,6 +17,7 @@
 #include "daemon/base/log.hpp"
 #include "daemon/drivers/client.hpp"
 #include "daemon/drivers/plugin.hpp"
+#include "daemon/drivers/plugin_log.hpp"
 
 namespace skep::drivers {
 namespace {
@@ -76,6 +77,7 @@ struct DriverSet::Member : std::enable_shared_from_this<DriverSet::Member> {
   std::unique_ptr<NetworkDriver> network;
   std::unique_ptr<VolumeDriver> volume;
   std::unique_ptr<BalancerDriver> balancer;
+  std::shared_ptr<LogHistory> history;
   std::optional<uint64_t> probed_start;  // the restart count at the last probe
   milliseconds probe_pause = kProbePauseMin;
 
@@ -114,6 +116,9 @@ asio::awaitable<void> DriverSet::Member::begin(PluginConfig config, PluginEnviro
   const std::shared_ptr<Member> self = shared_from_this();
   state.name = config.name;
   state.path = config.path;
+  state.shipped = config.shipped;
+  state.installed = config.installed;
+  history = place.history;
   const Status opened =
       co_await async::catching(open(std::move(config), std::move(place), std::move(changed)));
   if (!opened) {
@@ -139,6 +144,7 @@ asio::awaitable<void> DriverSet::Member::await_start(std::optional<base::MonoTim
 
 void DriverSet::Member::refuse(const Error& why) {
   state.refused = why.within("plugin " + state.name);
+  history->add(SKEP_LOG_ERROR, why.message);
   end();
 }
 
@@ -174,6 +180,11 @@ asio::awaitable<void> DriverSet::Member::probe() {
     if (has) network->reported = *has;
     if (!has && has.error().kind == ErrorKind::unimplemented) network->reported.emplace();
   }
+  if (balancer) {
+    const Result<BalancerCapabilities> has = co_await async::catching(balancer->capabilities());
+    if (!plugin) co_return;
+    if (has) state.private_tunnel = balancer->has_private_tunnel = !has->common_tunnel;
+  }
   const host::Operation& operation = SKEP_OPERATION(SKEP_BASE_1, skep_base_1, probe);
   CallOptions options;
   options.deadline_ms = operation.deadline_ms;
@@ -191,19 +202,30 @@ asio::awaitable<void> DriverSet::Member::probe() {
       state.probe == ProbeState::ready ? kProbePeriod : std::min(probe_pause * 2, kProbePeriod);
 }
 
-DriverSet::DriverSet(DriverSetOptions options) : options_(std::move(options)) {}
+DriverSet::DriverSet(const asio::any_io_executor& loop, DriverSetOptions options)
+    : options_(std::move(options)), locks_(loop) {}
 
 DriverSet::~DriverSet() {
   for (const auto& member : members_) member->end();
-  if (newest_) newest_->end();
+  for (const auto& member : unlisted_) member->end();
+}
+
+PluginEnvironment DriverSet::place_for(const std::string& name) {
+  PluginEnvironment place = place_;
+  place.history = histories_.try_emplace(name, std::make_shared<LogHistory>()).first->second;
+  return place;
+}
+
+const LogHistory* DriverSet::history(const std::string& name) const {
+  return histories_.contains(name) ? histories_.at(name).get() : nullptr;
 }
 
 asio::awaitable<std::unique_ptr<DriverSet>> DriverSet::load(std::vector<PluginConfig> configs,
                                                             PluginEnvironment place,
                                                             DriverSetOptions options) {
-  std::unique_ptr<DriverSet> set(new DriverSet(std::move(options)));
-  set->place_ = place;
   const asio::any_io_executor loop = co_await asio::this_coro::executor;
+  std::unique_ptr<DriverSet> set(new DriverSet(loop, std::move(options)));
+  set->place_ = std::move(place);
   async::CoroutineGroup begun(loop);
   for (PluginConfig& config : configs) {
     auto member = std::make_shared<Member>();
@@ -217,7 +239,8 @@ asio::awaitable<std::unique_ptr<DriverSet>> DriverSet::load(std::vector<PluginCo
           Error{ErrorKind::invalid, "duplicate_id: two plugins are named " + config.name +
                                         " in the configuration; rename one"};
     } else {
-      begun.start(member->begin(std::move(config), place, set->options_.changed));
+      begun.start(member->begin(std::move(config), set->place_for(member->state.name),
+                                set->options_.changed));
     }
     set->members_.push_back(std::move(member));
   }
@@ -330,20 +353,60 @@ std::vector<DriverSet::VolumeMember> DriverSet::volumes() {
   return all;
 }
 
-asio::awaitable<Result<VolumeDriver*>> DriverSet::add_volume_driver(PluginConfig config) {
-  if (find(config.name)) co_return fail(ErrorKind::conflict, "another plugin has this name");
-  const std::shared_ptr<Member> member = newest_ = std::make_shared<Member>();
-  const auto until = base::mono_time() + options_.start_timeout;
+asio::awaitable<Status> DriverSet::add(PluginConfig config, Wait wait) {
+  const std::string name = config.name;
+  const std::shared_ptr<Member> member = unlisted_.emplace_back(std::make_shared<Member>());
+  std::optional<base::MonoTime> until;
+  if (wait == Wait::briefly) until = base::mono_time() + options_.start_timeout;
   async::CoroutineGroup probes(co_await asio::this_coro::executor);
-  co_await member->begin(std::move(config), place_, options_.changed);
-  if (member->plugin && !member->volume) {
-    member->refuse({ErrorKind::invalid, "it is not a volume driver"});
-  }
+  co_await member->begin(std::move(config), place_for(name), options_.changed);
+  if (member->runtime)
+    member->refuse({ErrorKind::conflict, "a new runtime driver needs a restart of skepd"});
   if (member->plugin) co_await member->await_start(until, probes);
-  co_await probes.done_by(until);
+  co_await (until ? probes.done_by(*until) : probes.done());
+  std::erase(unlisted_, member);
+  const bool was_listed =
+      std::erase_if(members_, [&](const auto& old) { return old->state.name == name; }) > 0;
+  if (was_listed || !member->state.refused) members_.push_back(member);
   if (member->state.refused) co_return fail(*member->state.refused);
-  members_.push_back(member);
-  co_return member->volume.get();
+  base::log_info("drivers",
+                 "plugin " + name + " is " + member->state.id + " " + member->state.version);
+  if (options_.added) options_.added(name);
+  co_return Status();
+}
+
+asio::awaitable<Status> DriverSet::apply(PluginConfig config, Wait wait) {
+  const std::string name = config.name;
+  const async::NameLocks::Guard lock = co_await locks_.hold(name);
+  Member* const member = find(name);
+  Status done;
+  if (member && member->plugin && member->state.name == name) {
+    SKEP_CO_TRY(check_same_isolation(*member->plugin, config));
+    done = co_await member->plugin->reload(std::move(config));
+    co_await member->probe();
+  } else {
+    done = co_await add(std::move(config), wait);
+  }
+  choose_lb();
+  if (options_.changed) options_.changed();  // its capabilities may differ now
+  co_return done;
+}
+
+asio::awaitable<void> DriverSet::remove(std::string name) {
+  const async::NameLocks::Guard lock = co_await locks_.hold(name);
+  const auto at =
+      std::ranges::find_if(members_, [&](const auto& one) { return one->state.name == name; });
+  if (at == members_.end()) co_return;
+  const std::shared_ptr<Member> member = *at;
+  if (member->plugin && options_.removing) options_.removing(name);
+  members_.erase(at);
+  choose_lb();
+  if (options_.changed) options_.changed();
+  if (!member->plugin) co_return;
+  unlisted_.push_back(member);
+  co_await member->plugin->end();
+  if (member->plugin) member->plugin->stop();
+  base::log_info("drivers", "plugin " + name + " is removed");
 }
 
 Result<Plugin*> DriverSet::plugin(std::string_view id) {
@@ -371,8 +434,15 @@ std::map<std::string, BalancerDriver*> DriverSet::balancers() {
 
 asio::awaitable<void> DriverSet::probe() {
   async::CoroutineGroup probes(co_await asio::this_coro::executor);
-  for (const auto& member : members_) probes.start(member->probe());
+  for (const auto& member : members_) {
+    if (member->plugin) probes.start(member->probe());
+  }
   co_await probes.done();
+  choose_lb();
+}
+
+asio::awaitable<void> DriverSet::probe(std::string name) {
+  if (Member* const member = find(name)) co_await member->probe();
   choose_lb();
 }
 
@@ -387,18 +457,47 @@ milliseconds DriverSet::probe_pause() const {
   return pause;
 }
 
+Result<std::vector<PluginConfig>> DriverSet::fresh_configs() const {
+  if (options_.fresh_configs) return options_.fresh_configs();
+  return fail(ErrorKind::unimplemented, "this node's plugins have no configuration to reload");
+}
+
 asio::awaitable<Status> DriverSet::reload(std::string name) {
-  SKEP_CO_TRY_ASSIGN(Plugin * plugin, this->plugin(name));
-  if (!options_.fresh_config) {
-    co_return fail(ErrorKind::unimplemented, "this node's plugins have no configuration to reload");
+  SKEP_CO_TRY_ASSIGN(const std::vector<PluginConfig> configs, fresh_configs());
+  const auto fresh = std::ranges::find(configs, name, &PluginConfig::name);
+  if (fresh == configs.end() && !state(name))
+    co_return fail(ErrorKind::not_found, "No such plugin: " + name + "; see `skep plugin ls`");
+  if (fresh == configs.end())
+    co_return fail(ErrorKind::conflict, "plugin " + name +
+                                            " is not in the configuration any more: "
+                                            "removing it needs a restart of skepd");
+  const Status done = co_await apply(*fresh);
+  if (options_.reloaded) options_.reloaded();
+  co_return done;
+}
+
+asio::awaitable<Status> DriverSet::reload_all() {
+  SKEP_CO_TRY_ASSIGN(const std::vector<PluginConfig> configs, fresh_configs());
+  Status first;
+  for (const PluginConfig& config : configs) {
+    const std::optional<DriverState> present = state(config.name);
+    if (present && !present->refused && present->installed == config.installed) continue;
+    const Status added = co_await apply(config);
+    if (first) first = added;
   }
-  SKEP_CO_TRY_ASSIGN(PluginConfig fresh, options_.fresh_config(plugin->name()));
-  SKEP_CO_TRY(check_same_isolation(*plugin, fresh));
-  const Status reloaded = co_await plugin->reload(std::move(fresh));
-  co_await find(name)->probe();
-  choose_lb();
-  if (options_.changed) options_.changed();  // its capabilities may differ now
-  co_return reloaded;
+  std::erase_if(members_, [&](const auto& one) {
+    return !one->plugin && std::ranges::count(configs, one->state.name, &PluginConfig::name) == 0;
+  });
+  const Status swapped = co_await reload_balancers();
+  if (options_.reloaded) options_.reloaded();
+  co_return first ? swapped : first;
+}
+
+std::optional<DriverState> DriverSet::state(std::string_view name) const {
+  for (DriverState& one : states()) {
+    if (one.name == name) return std::move(one);
+  }
+  return std::nullopt;
 }
 
 std::vector<DriverState> DriverSet::states() const {
@@ -407,9 +506,11 @@ std::vector<DriverState> DriverSet::states() const {
     DriverState& state = all.emplace_back(member->state);
     if (!member->plugin) continue;
     state.run = member->plugin->report();
-    // A reload may have changed the version and the path.
+    // A reload may have changed these.
     state.version = member->plugin->identity().version;
+    state.interfaces = member->plugin->identity().interfaces;
     state.path = member->plugin->config().path;
+    state.installed = member->plugin->config().installed;
   }
   return all;
 }

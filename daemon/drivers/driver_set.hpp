@@ -8,6 +8,8 @@
 // them a node can't run tasks. Any other slow driver keeps starting in the background, and calls to
 // it wait.
 //
+// Drivers come and go while skepd runs. A removed driver's client stays valid, and its calls fail.
+//
 // All calls run on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -25,6 +27,7 @@
 #include <vector>
 
 #include "core/base/result.hpp"
+#include "daemon/base/async/name_locks.hpp"
 #include "daemon/drivers/balancer_choice.hpp"
 #include "daemon/drivers/balancer_driver.hpp"
 #include "daemon/drivers/driver_host.hpp"
@@ -50,7 +53,9 @@ struct DriverState {
   Isolation isolation = Isolation::process;
   RunReport run;  // current; unset if it was rejected
   ProbeState probe = ProbeState::unknown;
-  std::string reason;  // of the last probe
+  std::string reason;                       // of the last probe
+  bool shipped = false, installed = false;  // as in PluginConfig
+  bool private_tunnel = false;              // as in BalancerDriver
 
   bool unhealthy() const { return !refused && run.state == RunState::unhealthy; }
 };
@@ -58,12 +63,15 @@ struct DriverState {
 struct DriverSetOptions {
   // Names of balancers in the order they are tried.
   std::vector<std::string> lb;
-  // Callbacks for reload_balancers(). `fresh_lb` rereads the list `lb` from the configuration.
-  // `swap_lb` moves the traffic to the newly chosen balancer (Agent::swap_balancer()).
+  // Callbacks for the reloads. `fresh_lb` rereads the list `lb`, and `fresh_configs` the configurations of
+  // all drivers. `swap_lb` moves the traffic to the newly chosen balancer (Agent::swap_balancer()).
   std::function<Result<std::vector<std::string>>()> fresh_lb;
   std::function<boost::asio::awaitable<Status>()> swap_lb;
-  // Returns a plugin's current configuration, for reload().
-  std::function<Result<PluginConfig>(const std::string& name)> fresh_config;
+  std::function<Result<std::vector<PluginConfig>>()> fresh_configs;
+  // Called with a driver's name when it was added after load(), and before it is removed.
+  std::function<void(const std::string&name)> added, removing;
+  // Called when a reload has ended.
+  std::function<void()> reloaded;
   // Called on the loop when a driver becomes healthy or unhealthy, or resumes serving.
   std::function<void()> changed;
   // How long load() waits for drivers to start and answer a probe, counted from when it has
@@ -101,9 +109,13 @@ class DriverSet {
     VolumeDriver* driver = nullptr;
   };
   std::vector<VolumeMember> volumes();
-  // Loads and probes an additional volume driver. A rejected driver is not kept. One call at a
-  // time.
-  boost::asio::awaitable<Result<VolumeDriver*>> add_volume_driver(PluginConfig config);
+  // Loads and probes the driver, or reloads the one that has its name. A new driver that is refused isn't
+  // kept. `wait` says whether a slow start is awaited. Errors: the refusal; those of Plugin::reload(); conflict
+  // if the change needs a restart of skepd.
+  enum class Wait : uint8_t { briefly, patiently };
+  boost::asio::awaitable<Status> apply(PluginConfig config, Wait wait = Wait::patiently);
+  // Stops the driver with this configured name, if there is one. Requires: it isn't the balancer in use.
+  boost::asio::awaitable<void> remove(std::string name);
   // The loaded plugin with this id or configured name, for skep.base/1 calls. Names take
   // precedence.
   Result<Plugin*> plugin(std::string_view id);
@@ -117,16 +129,26 @@ class DriverSet {
   boost::asio::awaitable<Status> reload_balancers();
 
   // Asks all drivers concurrently whether they are healthy. Never fails: problems appear in
-  // states(). If no load balancer is in use yet, this may also choose one.
+  // states(). Ends with choose_lb().
   boost::asio::awaitable<void> probe();
+  // The same for the driver with this configured name.
+  boost::asio::awaitable<void> probe(std::string name);
+  // Chooses a balancer if none is in use yet, or if the one in use has become unhealthy.
+  void choose_lb();
   // The delay before the next probe(): at most ten seconds, less while a driver isn't ready, and
   // zero if a driver hasn't been probed since it started. Ask again after the `changed` callback.
   std::chrono::milliseconds probe_pause() const;
   std::vector<DriverState> states() const;
-  // Reloads the plugin's file and configuration, and probes it. A setting that was removed reverts
-  // to its default, as on a fresh start. Errors: as Plugin::reload; also ErrorKind::conflict if the
-  // change requires restarting skepd.
+  // The state of the driver with this configured name.
+  std::optional<DriverState> state(std::string_view name) const;
+  // Its newest lines, also if it was refused or removed. Null if no driver has had this name.
+  const LogHistory* history(const std::string& name) const;
+  // Rereads the plugin's configuration, and applies it. A setting that was removed reverts to its default,
+  // as on a fresh start. Errors: those of apply(); not_found.
   boost::asio::awaitable<Status> reload(std::string name);
+  // Loads the drivers that are new in the configuration or were refused, and then does reload_balancers().
+  // Goes on after an error, and returns the first.
+  boost::asio::awaitable<Status> reload_all();
 
   // Notifies all drivers concurrently that the node is shutting down (skep.base/1 shutdown, best
   // effort).
@@ -135,16 +157,21 @@ class DriverSet {
  private:
   struct Member;
 
-  explicit DriverSet(DriverSetOptions options);
+  DriverSet(const boost::asio::any_io_executor& loop, DriverSetOptions options);
   Member* find(std::string_view id) const;
   boost::asio::awaitable<void> await_start();
   void log_drivers() const;
-  void choose_lb();
+  PluginEnvironment place_for(const std::string& name);
+  boost::asio::awaitable<Status> add(PluginConfig config, Wait wait);
+  Result<std::vector<PluginConfig>> fresh_configs() const;
   void take_choice(LbChoice choice);
 
   DriverSetOptions options_;
   std::vector<std::shared_ptr<Member>> members_;
-  std::shared_ptr<Member> newest_;  // of add_volume_driver(); not in members_ while it starts
+  std::vector<std::shared_ptr<Member>>
+      unlisted_;  // those that add() is starting, and the removed ones
+  std::map<std::string, std::shared_ptr<LogHistory>> histories_;  // by name
+  async::NameLocks locks_;  // by name, for apply() and remove()
   PluginEnvironment place_;
   LbChoice lb_choice_;
   std::weak_ptr<LbChoice> lb_swap_;  // the choice to return to, while a swap runs

@@ -57,8 +57,10 @@ bool is_lost(const Error& error, base::MonoTime begun) {
 
 Result<host::CheckedFile> open_file(const PluginConfig& config) {
   using LoadBy = host::CheckedFile::LoadBy;
+  using Folders = host::CheckedFile::Folders;
   return host::CheckedFile::open(config.path, config.sha256,
-                                 config.debug ? LoadBy::path : LoadBy::descriptor);
+                                 config.debug ? LoadBy::path : LoadBy::descriptor,
+                                 config.installed ? Folders::trusted : Folders::checked);
 }
 
 bool is_loss(const Error& error) {
@@ -77,9 +79,10 @@ Status check_config(const PluginConfig& config, const std::string& schema) {
                                                  "can't be used ({}); its author must fix it",
                                                  config.path, fits.error().message));
   }
-  return fail(ErrorKind::invalid,
-              fmt::format("config_rejected: {}; fix [plugins.{}.config] in skepd.toml",
-                          fits.error().message, config.name));
+  return fail(
+      ErrorKind::invalid,
+      fmt::format("config_rejected: {}; fix {}[plugins.{}.config] in skepd.toml",
+                  fits.error().message, config.installed ? "its settings, or " : "", config.name));
 }
 
 asio::awaitable<Status> configure_driver(CalleePtr callee, CallTablePtr table, PluginConfig config,

@@ -32,6 +32,8 @@ void NetworkDriver::add_to(RestorePlan& plan, const std::string& id, const std::
 }
 
 asio::awaitable<Result<CreatedNetwork>> NetworkDriver::create(CreateNetwork request) {
+  if (plugin() && !plugin()->facts().known) SKEP_CO_TRY(co_await capabilities());
+  SKEP_CO_TRY(check_options(request.options));
   if (!request.more_subnets.empty())
     SKEP_CO_TRY(co_await need(&NetworkCapabilities::several_subnets, "several subnets"));
   if (request.encryption)

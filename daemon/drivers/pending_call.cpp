@@ -107,8 +107,9 @@ Status check_bounds(const std::string& driver, const std::string& key, const std
 
 }  // namespace
 
-CallTable::CallTable(std::string plugin_name, int32_t log_level)
-    : log(std::move(plugin_name), log_level) {}
+CallTable::CallTable(std::string plugin_name, int32_t log_level,
+                     std::shared_ptr<LogHistory> history)
+    : log(std::move(plugin_name), log_level, std::move(history)) {}
 
 std::shared_ptr<PendingCall> CallTable::begin(asio::any_io_executor executor,
                                               const host::Operation& operation, std::string key,

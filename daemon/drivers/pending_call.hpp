@@ -82,7 +82,8 @@ class Callee {
 
 class CallTable {
  public:
-  CallTable(std::string plugin_name, int32_t log_level);
+  CallTable(std::string plugin_name, int32_t log_level,
+            std::shared_ptr<LogHistory> history = nullptr);
 
   // The methods from here to wait_until_idle() may be called on any thread.
   std::shared_ptr<PendingCall> begin(boost::asio::any_io_executor executor,

@@ -21,7 +21,7 @@ namespace {
 
 namespace asio = boost::asio;
 
-// Timeouts for the temporary process that loads a library only to read its flags.
+// Timeouts for the temporary process that loads a library only to read its flags and schemas.
 constexpr std::chrono::milliseconds kInspectTimeout{10'000};
 constexpr std::chrono::milliseconds kInspectExitTimeout{2'000};
 
@@ -30,11 +30,12 @@ bool names(const PluginIdentity& identity, std::string_view interface) {
   return std::find(all.begin(), all.end(), interface) != all.end();
 }
 
-// Fails if the driver's library can't run inside skepd (it has the flag SKEP_PLUGIN_PROCESS_ONLY).
-// The flag can only be read by loading the library, so a temporary helper process loads it.
-asio::awaitable<Status> check_in_process(const PluginConfig* config, const PluginEnvironment* place,
-                                         const CheckedFile* file, const PluginIdentity* identity,
-                                         std::shared_ptr<CallTable> table) {
+// Loads the driver's library in a temporary helper process, and returns what only that can tell.
+asio::awaitable<Result<DriverFacts>> inspect(const PluginConfig* config,
+                                             const PluginEnvironment* place,
+                                             const CheckedFile* file,
+                                             const PluginIdentity* identity,
+                                             std::shared_ptr<CallTable> table) {
   host::HelperOptions options;
   options.program = place->helper;
   options.name = config->name;
@@ -45,29 +46,34 @@ asio::awaitable<Status> check_in_process(const PluginConfig* config, const Plugi
                      DriverProcess::begin(loop, *file, *identity, options, std::move(table),
                                           DriverProcess::OnLost()));
   const Status ready = co_await process->wait_until_ready(kInspectTimeout);
-  const uint32_t flags = process->facts().flags;
+  const DriverFacts facts = process->facts();
   co_await process->end("it was only inspected", kInspectExitTimeout);
-  if (!ready && ready.error().kind != ErrorKind::plugin_lost) co_return ready;
+  if (!ready && ready.error().kind != ErrorKind::plugin_lost) co_return fail(ready.error());
   if (!ready) {
     co_return fail(ErrorKind::internal,
                    fmt::format("init_failed: {} dies while it is loaded ({}); look for its lines "
                                "in the log",
                                config->path, ready.error().message));
   }
-  if ((flags & SKEP_PLUGIN_PROCESS_ONLY) != 0) {
-    co_return fail(ErrorKind::invalid,
-                   fmt::format("init_failed: {} has its own language runtime and can't run in the "
-                               "process of skepd; set isolation = \"process\"",
-                               config->path));
-  }
-  co_return Status();
+  co_return facts;
+}
+
+// Fails if the driver's library can't run inside skepd.
+Status check_in_process(const PluginConfig& config, const DriverFacts& facts) {
+  if ((facts.flags & SKEP_PLUGIN_PROCESS_ONLY) == 0) return {};
+  return fail(ErrorKind::invalid,
+              fmt::format("init_failed: {} has its own language runtime and can't run in the "
+                          "process of skepd; set isolation = \"process\"",
+                          config.path));
 }
 
 asio::awaitable<Result<std::shared_ptr<DriverHost>>> start_in_process(
     PluginConfig config, PluginEnvironment place, CheckedFile file, PluginIdentity identity,
     std::shared_ptr<CallTable> table) {
   if (!config.shipped) {
-    SKEP_CO_TRY(co_await check_in_process(&config, &place, &file, &identity, table));
+    SKEP_CO_TRY_ASSIGN(const DriverFacts facts,
+                       co_await inspect(&config, &place, &file, &identity, table));
+    SKEP_CO_TRY(check_in_process(config, facts));
   }
   SKEP_CO_TRY_ASSIGN(const std::shared_ptr<InProcess> driver_host,
                      InProcess::load(config, std::move(file), std::move(identity), table));
@@ -100,6 +106,18 @@ Isolation isolation_of(const PluginConfig& config, const PluginIdentity& identit
   return config.shipped && kind ? Isolation::in_process : Isolation::process;
 }
 
+asio::awaitable<Result<PluginIdentity>> try_plugin(PluginConfig config, PluginEnvironment place) {
+  SKEP_CO_TRY_ASSIGN(const CheckedFile file, open_file(config));
+  SKEP_CO_TRY_ASSIGN(const PluginIdentity identity, host::read_note(file));
+  const auto table = std::make_shared<CallTable>(config.name, place.log_level);
+  SKEP_CO_TRY_ASSIGN(const DriverFacts facts,
+                     co_await inspect(&config, &place, &file, &identity, table));
+  if (isolation_of(config, identity) == Isolation::in_process)
+    SKEP_CO_TRY(check_in_process(config, facts));
+  SKEP_CO_TRY(check_config(config, facts.config_schema));
+  co_return identity;
+}
+
 Plugin::Plugin(std::shared_ptr<CallTable> table, std::shared_ptr<DriverHost> driver_host,
                Isolation isolation)
     : table_(std::move(table)), host_(std::move(driver_host)), isolation_(isolation) {}
@@ -110,7 +128,7 @@ asio::awaitable<Result<std::unique_ptr<Plugin>>> Plugin::begin(PluginConfig conf
   SKEP_CO_TRY_ASSIGN(CheckedFile file, open_file(config));
   SKEP_CO_TRY_ASSIGN(PluginIdentity identity, host::read_note(file));
   const Isolation isolation = isolation_of(config, identity);
-  auto table = std::make_shared<CallTable>(config.name, place.log_level);
+  auto table = std::make_shared<CallTable>(config.name, place.log_level, place.history);
   std::shared_ptr<DriverHost> driver_host;
   if (isolation == Isolation::in_process) {
     SKEP_CO_TRY_ASSIGN(

@@ -41,6 +41,11 @@ using host::PluginIdentity;
 // otherwise, only skep's own runtime, network and balancer drivers run inside.
 Isolation isolation_of(const PluginConfig& config, const PluginIdentity& identity);
 
+// Checks what can be checked without configuring the driver: its file, that it loads in a helper, and that
+// `config` fits its schema. Returns its identity. Errors: the refusals of Plugin::begin().
+boost::asio::awaitable<Result<PluginIdentity>> try_plugin(PluginConfig config,
+                                                          PluginEnvironment place);
+
 class Plugin {
  public:
   // Checks the library file, reads the metadata in its ELF note, and starts and configures the
@@ -94,6 +99,8 @@ class Plugin {
   // Notifies the driver that the node is shutting down, and gracefully stops its process if it has
   // one.
   boost::asio::awaitable<void> end() { return host_->end(); }
+  // Stops the driver for good, as the destructor does. Later calls fail.
+  void stop() { host_->stop(); }
 
   void set_log_level(int32_t level) { host_->set_log_level(level); }
   int32_t log_level() const { return table_->log.level(); }

@@ -6,12 +6,15 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 
 #include "lib/host/helper.hpp"
 
 namespace skep::drivers {
+
+class LogHistory;
 
 // In a separate process, a driver crash affects nothing else. In the daemon's process, a driver is
 // as trusted as the daemon.
@@ -25,7 +28,10 @@ struct PluginConfig {
   // Where the driver runs. By default, the runtime, network and balancer drivers that come with
   // skep (`shipped`) run inside skepd, and every other driver runs in a separate process.
   std::optional<Isolation> isolation;
-  bool shipped = false;  // is in the folder of skep's own plugins
+  bool shipped = false;    // is in the folder of skep's own plugins
+  bool installed = false;  // has come from the managers, and is in skepd's data
+  // A reload goes ahead even if the driver refuses handles that the running one has accepted.
+  bool is_fallback = false;
   // Load the file itself instead of an in-memory copy, so that a debugger finds its symbols.
   bool debug = false;
   host::HelperLimits limits;  // of its process
@@ -34,11 +40,12 @@ struct PluginConfig {
 // The node's name and the locations that its drivers use. Each driver gets a plugins/NAME subfolder
 // in both `run_dir` and `data_dir`.
 struct PluginEnvironment {
-  std::string run_dir;                // absolute; emptied by a reboot
-  std::string data_dir;               // absolute; kept
-  std::string node;                   // name of this node
-  std::string helper;                 // path of skep-plugin-host
-  int32_t log_level = SKEP_LOG_INFO;  // every plugin's initial level
+  std::string run_dir;                    // absolute; emptied by a reboot
+  std::string data_dir;                   // absolute; kept
+  std::string node;                       // name of this node
+  std::string helper;                     // path of skep-plugin-host
+  int32_t log_level = SKEP_LOG_INFO;      // every plugin's initial level
+  std::shared_ptr<LogHistory> history{};  // gets one plugin's lines; may be null
 };
 
 }  // namespace skep::drivers

@@ -34,7 +34,23 @@ std::string_view log_level_word(int32_t level) {
   return kLevelNames.at(static_cast<size_t>(std::clamp(level, SKEP_LOG_DEBUG, SKEP_LOG_ERROR)));
 }
 
-PluginLog::PluginLog(std::string name, int32_t level) : name_(std::move(name)), level_(level) {}
+void LogHistory::add(int32_t level, std::string text) {
+  constexpr size_t kLinesMax = 1000, kBytesMax = 128 << 10;
+  const std::lock_guard lock(mutex_);
+  bytes_ += text.size();
+  lines_.push_back(
+      {lines_.empty() ? 1 : lines_.back().number + 1, base::wall_now(), level, std::move(text)});
+  for (; lines_.size() > kLinesMax || bytes_ > kBytesMax; lines_.pop_front())
+    bytes_ -= lines_.front().text.size();
+}
+
+std::vector<LogHistory::Line> LogHistory::after(uint64_t number) const {
+  const std::lock_guard lock(mutex_);
+  return {std::ranges::upper_bound(lines_, number, {}, &Line::number), lines_.end()};
+}
+
+PluginLog::PluginLog(std::string name, int32_t level, std::shared_ptr<LogHistory> history)
+    : name_(std::move(name)), history_(std::move(history)), level_(level) {}
 
 bool PluginLog::admits(uint64_t& dropped) const {
   const std::lock_guard lock(mutex_);
@@ -68,6 +84,7 @@ void PluginLog::line(uint64_t number, int32_t level, std::string_view message) c
   if (level == SKEP_LOG_WARNING) at = base::LogLevel::warning;
   const std::string tag = number == 0 ? name_ : fmt::format("{} [op {}]", name_, number);
   base::log_unfiltered(at, fmt::format("plugin {}: {}", tag, message.substr(0, kLogLineMax)));
+  if (history_) history_->add(level, std::string(message.substr(0, kLogLineMax)));
 }
 
 void PluginLog::misbehaves(uint64_t number, std::string_view how) const {

@@ -11,9 +11,12 @@
 #include <atomic>
 #include <chrono>
 #include <cstdint>
+#include <deque>
+#include <memory>
 #include <mutex>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "core/base/result.hpp"
 #include "daemon/base/clock.hpp"
@@ -24,9 +27,31 @@ namespace skep::drivers {
 Result<int32_t> log_level_of(std::string_view word);
 std::string_view log_level_word(int32_t level);
 
+// The newest lines of one plugin, for `skep plugin logs`. They outlive its processes and versions, but not skepd.
+// [any-thread]
+class LogHistory {
+ public:
+  struct Line {
+    uint64_t number = 0;  // from 1
+    model::WallTime time;
+    int32_t level = 0;  // SKEP_LOG_*
+    std::string text;
+  };
+
+  void add(int32_t level, std::string text);
+  // The lines with a higher number than `number`, oldest first.
+  std::vector<Line> after(uint64_t number) const;
+
+ private:
+  mutable std::mutex mutex_;
+  std::deque<Line> lines_;
+  size_t bytes_ = 0;
+};
+
 class PluginLog {
  public:
-  PluginLog(std::string name, int32_t level);
+  // `history` may be null.
+  PluginLog(std::string name, int32_t level, std::shared_ptr<LogHistory> history = nullptr);
   PluginLog(const PluginLog&) = delete;
   PluginLog& operator=(const PluginLog&) = delete;
 
@@ -43,6 +68,7 @@ class PluginLog {
   bool admits(uint64_t& dropped) const;
 
   const std::string name_;
+  const std::shared_ptr<LogHistory> history_;
   std::atomic<int32_t> level_;
   mutable std::mutex mutex_;
   // Guarded by the mutex.

@@ -12,6 +12,7 @@
 #include <boost/asio/use_awaitable.hpp>
 #include <utility>
 
+#include "core/rules/plugins.hpp"
 #include "daemon/base/async/spawn.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/drivers/driver_setup.hpp"
@@ -112,7 +113,12 @@ asio::awaitable<Status> Supervisor::restore(ProcessPtr process) {
   while (source_ && asked != source_number_) {
     asked = source_number_;
     RestorePlan plan = source_();
-    if (plan.told) plan.told = while_source_current(asked, std::move(plan.told));
+    const OnRestored told = plan.told ? while_source_current(asked, std::move(plan.told)) : nullptr;
+    plan.told = [told, process](const std::string& id, const Status& outcome) {
+      if (!outcome && outcome.error().kind == ErrorKind::precondition)
+        process->refused_handles[id] = outcome.error().message;
+      if (told) told(id, outcome);
+    };
     SKEP_CO_TRY(co_await restore_objects(process, table_, std::move(plan)));
   }
   if (process->is_lost()) co_return fail(ErrorKind::plugin_lost, process->how());
@@ -128,6 +134,15 @@ Supervisor::OnRestored Supervisor::while_source_current(uint64_t number, OnResto
     const std::shared_ptr<Supervisor> there = weak.lock();
     if (there && there->source_ && there->source_number_ == number) told(id, outcome);
   };
+}
+
+// Fails if objects that work now would stop working in the process `fresh`.
+Status Supervisor::check_handles(const DriverProcess& fresh) const {
+  for (const auto& [id, message] : fresh.refused_handles) {
+    if (process_ && !process_->refused_handles.contains(id))
+      return fail(ErrorKind::precondition, "it can't take over " + id + ": " + message);
+  }
+  return {};
 }
 
 void Supervisor::try_in(milliseconds wait) {
@@ -192,6 +207,7 @@ void Supervisor::on_lost(const ProcessPtr& process) {
 
 void Supervisor::note_loss(const std::string& how, milliseconds uptime) {
   next_wait_ = policy_.lost(base::mono_time(), uptime);
+  last_loss_ = how;
   const std::string& name = table_->log.name();
   if (policy_.open()) {
     const size_t losses = std::min(policy_.losses(base::mono_time()), RestartPolicy::kLossesMax);
@@ -298,7 +314,8 @@ RunReport Supervisor::report() const {
           .reason = reason_,
           .pid = process_ ? process_->pid() : 0,
           .restarts = starts_ == 0 ? 0 : starts_ - 1,
-          .recent_losses = policy_.losses(base::mono_time())};
+          .recent_losses = policy_.losses(base::mono_time()),
+          .last_loss = last_loss_};
 }
 
 void Supervisor::set_log_level(int32_t level) {
@@ -345,9 +362,10 @@ asio::awaitable<Status> Supervisor::reload(PluginConfig fresh) {
   SKEP_CO_TRY_ASSIGN(host::CheckedFile file, open_file(fresh));
   SKEP_CO_TRY_ASSIGN(host::PluginIdentity identity, host::read_note(file));
   if (identity.id != program_->identity.id ||
-      identity.interfaces != program_->identity.interfaces) {
+      model::driver_kind(identity.interfaces) !=
+          model::driver_kind(program_->identity.interfaces)) {
     co_return fail(ErrorKind::conflict, "the file of plugin " + name +
-                                            " is another plugin now, or offers other interfaces: "
+                                            " is another plugin now, or of another kind: "
                                             "that needs a restart of skepd");
   }
   const auto program = std::make_shared<const Program>(
@@ -367,7 +385,8 @@ asio::awaitable<Status> Supervisor::exchange(ProcessPtr fresh, ProgramPtr progra
   gate_closed_ = true;
   const ProcessPtr old = process_;
   if (old) co_await old->quiet(kIdleTimeout);
-  const Status moved = co_await restore(fresh);
+  Status moved = co_await restore(fresh);
+  if (moved && !program->config.is_fallback) moved = check_handles(*fresh);
   exchanging_ = false;
   if (stopped_) co_return fail(ErrorKind::cancelled, "the plugin is being stopped");
   if (!moved) {
@@ -404,6 +423,10 @@ void Supervisor::stop() {
   }
   processes_.clear();
   process_.reset();
+  if (program_) {  // frees the copy of the file, because a removed plugin's object stays
+    program_ = std::make_shared<const Program>(
+        Program{program_->config, host::CheckedFile::adopt("", -1, {}), program_->identity});
+  }
   set_state(RunState::ended, "the plugin was stopped");
 }
 

@@ -58,8 +58,8 @@ class Supervisor final : public DriverHost, public std::enable_shared_from_this<
   boost::asio::awaitable<Status> restore_from(RestoreSource source) override;
   void forget_source() override;
   // Starts a new driver process, restores the driver's objects in it, and stops the old process.
-  // Calls to the driver are delayed during the restore. Returns ErrorKind::busy if another reload
-  // is in progress.
+  // Calls to the driver are delayed during the restore. The old process stays if the new one refuses a
+  // handle that the old one has accepted. Returns ErrorKind::busy if another reload is in progress.
   boost::asio::awaitable<Status> reload(PluginConfig fresh) override;
   boost::asio::awaitable<void> end() override;
   void stop() override;
@@ -78,6 +78,7 @@ class Supervisor final : public DriverHost, public std::enable_shared_from_this<
   boost::asio::awaitable<Result<ProcessPtr>> bring_up(ProgramPtr program);
   boost::asio::awaitable<Status> restore(ProcessPtr process);
   OnRestored while_source_current(uint64_t number, OnRestored told);
+  Status check_handles(const DriverProcess& fresh) const;
   boost::asio::awaitable<Status> exchange(ProcessPtr fresh, ProgramPtr program);
   boost::asio::awaitable<void> keep_trying(std::chrono::milliseconds wait);
   boost::asio::awaitable<bool> try_once();
@@ -121,6 +122,7 @@ class Supervisor final : public DriverHost, public std::enable_shared_from_this<
   bool stopped_ = false;
   RunState state_ = RunState::restarting;
   std::string reason_;
+  std::string last_loss_;
   uint64_t starts_ = 0;
 };
 

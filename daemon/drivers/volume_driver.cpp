@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "daemon/drivers/plugin.hpp"
 #include "lib/host/utf8.hpp"
 
 namespace skep::drivers {
@@ -64,6 +65,8 @@ asio::awaitable<Result<std::string>> VolumeDriver::scope() {
 }
 
 asio::awaitable<Result<std::string>> VolumeDriver::create(CreateVolume request) {
+  if (plugin() && !plugin()->facts().known) SKEP_CO_TRY(co_await capabilities());
+  SKEP_CO_TRY(check_options(request.options));
   SKEP_CO_TRY_ASSIGN(const CreatedVolume made, co_await VolumeClient::create(std::move(request)));
   co_return made.handle;
 }
@@ -175,6 +178,7 @@ asio::awaitable<Result<model::VolumeReport>> VolumeDriver::perform(
   if (step.action == Action::create) {
     SKEP_CO_TRY_ASSIGN(const VolumeCapabilities has, co_await capabilities());
     SKEP_CO_TRY(check_volume_settings(volume, has));
+    SKEP_CO_TRY(check_options(volume.spec.options));
   }
   model::VolumeReport report;
   report.step = step;

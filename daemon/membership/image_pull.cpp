@@ -31,13 +31,17 @@ std::vector<std::string> ImagePull::sources() const {
   return order;
 }
 
+Result<image_store::ImageDownload> ImagePull::open(model::StoredImage image) const {
+  if (!state_.member()) return fail(ErrorKind::precondition, "this node has left the cluster");
+  return image_store::ImageDownload(std::move(image), sources(), state_.credentials(), timeouts_);
+}
+
 asio::awaitable<Status> ImagePull::download(model::StoredImage image,
                                             model::PlatformManifest platform,
                                             agent::OnPullProgress progress) {
   const async::NameLocks::Guard lock = co_await locks_.hold(std::string());
-  if (!state_.member()) co_return fail(ErrorKind::precondition, "this node has left the cluster");
   drivers::ContentDriver& content = host_.agent().resources().images.content();
-  image_store::ImageDownload from(std::move(image), sources(), state_.credentials(), timeouts_);
+  SKEP_CO_TRY_ASSIGN(image_store::ImageDownload from, open(std::move(image)));
   SKEP_CO_TRY_ASSIGN(const std::vector<drivers::Blob> blobs, co_await from.blobs(platform));
   if (progress) {
     from.on_progress = [&progress](const drivers::Blob& blob, int64_t bytes) {

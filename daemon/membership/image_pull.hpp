@@ -30,6 +30,8 @@ class ImagePull {
   // Pulls the image if the managers store it and this node may read it (agent::PullFromManagers).
   asio::awaitable<Result<agent::StoredByManagers>> pull(model::ImageReference name,
                                                         agent::OnPullProgress progress);
+  // Begins to read any stored image (OpenDownload).
+  Result<image_store::ImageDownload> open(model::StoredImage image) const;
 
  private:
   asio::awaitable<Status> download(model::StoredImage image, model::PlatformManifest platform,

@@ -154,6 +154,7 @@ asio::awaitable<Status> Lifecycle::load() {
   if (!stored) {
     // This node is in no cluster. Remove any tasks left by an interrupted `swarm leave`.
     host_.agent().assign_nothing();
+    host_.installed_plugins().take({});
     co_return Status{};
   }
   auto* plain = std::get_if<pki::NodeCredentials>(&*stored);
@@ -371,6 +372,7 @@ asio::awaitable<Status> Lifecycle::leave(bool force) {
   // Remove the membership first, so that the daemon doesn't restart as a member if it dies now.
   erase();
   Status removed = co_await host_.agent().remove_all(kLeaveWait);
+  host_.installed_plugins().take({});
   state_.end_leaving();
   co_return removed;
 }

@@ -45,7 +45,7 @@ class Node {
   Node& operator=(const Node&) = delete;
 
   // Loads the drivers, starts the agent and resumes the membership stored on disk. Errors: anything
-  // that makes the daemon unusable (a rejected plugin, a corrupt database).
+  // that makes the daemon unusable (no runtime driver, a corrupt database).
   asio::awaitable<Status> start();
   // For the machine's shutdown: lets the tasks move, and stops all containers. Call stop() next.
   asio::awaitable<void> shut_down();

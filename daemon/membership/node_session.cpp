@@ -292,6 +292,7 @@ agent::SessionEvents NodeSession::session_events() {
     addresses_.save_soon();
     manager_.cluster_changes().notify();
   };
+  events.on_plugins = std::bind_front(&InstalledPlugins::take, &host_.installed_plugins());
   events.on_managers = std::bind_front(&NodeSession::managers_changed, this);
   events.on_generation = std::bind_front(&NodeSession::generation_changed, this);
   events.on_spread = std::bind_front(&NodeSession::spread_changed, this);

@@ -6,16 +6,14 @@
 #include <filesystem>
 
 #include "core/base/text.hpp"
+#include "core/rules/plugins.hpp"
 #include "daemon/drivers/docker_plugins.hpp"
+#include "daemon/drivers/plugin_log.hpp"
 
 namespace skep::membership {
 namespace {
 
 namespace fs = std::filesystem;
-
-constexpr std::string_view kShippedDrivers =
-    "lb-ebpf lb-ipvs net-bridge net-cni net-vxlan runtime-containerd "
-    "volume-csi volume-local volume-rbd volume-rexray";
 
 fs::path own_program() {
   std::error_code error;
@@ -52,7 +50,7 @@ drivers::PluginConfig plugin_config(const base::PluginSection& section) {
   // To count as shipped with skep, a plugin must also have a known file name, because third parties
   // install their drivers in the same folder.
   plugin.shipped = fs::equivalent(path.parent_path(), shipped, error) &&
-                   model::is_among(path.stem().string(), kShippedDrivers);
+                   model::is_among(path.stem().string(), model::kShippedDrivers);
   if (!section.sha256.empty()) plugin.sha256 = section.sha256;
   plugin.config = section.config_json;
   if (section.isolation == "process") plugin.isolation = drivers::Isolation::process;
@@ -61,6 +59,13 @@ drivers::PluginConfig plugin_config(const base::PluginSection& section) {
   plugin.limits.memory_bytes = section.memory_bytes;
   plugin.limits.open_files = section.open_files;
   return plugin;
+}
+
+Result<drivers::PluginEnvironment> plugin_environment(const base::Config& config,
+                                                      std::string node) {
+  SKEP_TRY_ASSIGN(const int32_t level, drivers::log_level_of(config.log_level));
+  return drivers::PluginEnvironment{config.run_dir, config.data_dir, std::move(node),
+                                    sibling_program("skep-plugin-host"), level};
 }
 
 drivers::PluginConfig docker_plugin_config(const std::string& name, const base::Config& config) {

@@ -19,6 +19,9 @@ std::string program_among_plugins(const char* name);
 // the folder of the plugins that ship with skep.
 drivers::PluginConfig plugin_config(const base::PluginSection& section);
 
+// Where the drivers of the node called `node` run. Errors: invalid for an unknown log level.
+Result<drivers::PluginEnvironment> plugin_environment(const base::Config& config, std::string node);
+
 // The configuration of the adapter driver for the Docker volume plugin `name`.
 drivers::PluginConfig docker_plugin_config(const std::string& name, const base::Config& config);
 

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "core/model/codec/codec.hpp"
+#include "core/rules/plugins.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/image_store/image_download.hpp"
@@ -76,11 +77,14 @@ void StoredImages::add_routes(transport::RpcServer& server) {
 
 bool StoredImages::may_read(const transport::Caller& caller, const std::string& digest) const {
   const store::Store* rows = manager_.store();
+  const model::NodeId node = caller.identity->node;
   return require_manager_row(rows, caller) ||
-         (rows != nullptr && requests::has_task_with_image(*rows, caller.identity->node, digest));
+         (rows != nullptr &&
+          (requests::has_task_with_image(*rows, node, digest) ||
+           (rows->node(node) && model::has_order_with_image(*rows->cluster(), node, digest))));
 }
 
-// Looks up a stored image for another node. A worker may read only the images of its own tasks; for
+// Looks up a stored image for another node. A worker may read only the images of its own tasks and plugins; for
 // any other image it gets an empty reply, as if the image didn't exist.
 StoredImages::Handled StoredImages::find_image(transport::Caller caller, std::string payload) {
   SKEP_CO_TRY_ASSIGN(const auto request, manager::parse_request<rpc::FindImageRequest>(payload));

@@ -20,6 +20,7 @@
 #include "core/rules/log_drivers.hpp"
 #include "core/rules/mounts.hpp"
 #include "core/rules/networks.hpp"
+#include "core/rules/plugins.hpp"
 #include "daemon/agent/agent.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/networks/kernel_tables.hpp"
@@ -38,6 +39,8 @@ namespace skep::membership {
 namespace {
 
 constexpr std::chrono::seconds kDiscoveryPeriod{1};
+constexpr std::chrono::seconds kStartCheckPeriod{5};
+constexpr size_t kReasonBytesMax = 400;   // in the node's description, which is limited
 constexpr size_t kDockerPluginsMax = 32;  // each costs a process
 
 // The folder in which the volume-local plugin that is configured as `name` keeps its volumes.
@@ -54,6 +57,11 @@ std::string local_volumes_folder(const base::Config& config, const std::string& 
 // plugin. All instances share the id, so users refer to an instance only by its configured name.
 bool is_volume_adapter(std::string_view id) {
   return id == drivers::kDockerVolumeBridge || id == "volume-csi";
+}
+
+agent::NamedVolumeDriver named_volume_driver(const drivers::DriverSet::VolumeMember& member) {
+  return {model::volume_driver_name(is_volume_adapter(member.id) ? member.name : member.id),
+          member.name, member.driver};
 }
 
 // Reads or creates NodeDescription::presence_token. The run folder is in memory, so the token
@@ -95,7 +103,9 @@ TaskHost::TaskHost(asio::any_io_executor loop, const base::Config& config, Event
       config_(config),
       events_(std::move(events)),
       hostname_(config_.hostname.empty() ? machine_hostname() : config_.hostname),
-      drivers_changed_(loop_) {}
+      drivers_changed_(loop_),
+      installed_(loop_, config_, events_.open_download, [this] { notify_description_changed(); }),
+      trials_(loop_) {}
 
 asio::awaitable<Status> TaskHost::start() {
   const std::string name_file = std::filesystem::path(config_.data_dir) / "node-name";
@@ -107,20 +117,16 @@ asio::awaitable<Status> TaskHost::start() {
 }
 
 asio::awaitable<Status> TaskHost::start_drivers() {
-  std::vector<drivers::PluginConfig> configs;
-  for (const auto& [name, section] : config_.plugins) configs.push_back(plugin_config(section));
-  drivers::PluginEnvironment place;
-  place.run_dir = config_.run_dir;
-  place.data_dir = config_.data_dir;
-  place.node = name_;
-  place.helper = sibling_program("skep-plugin-host");
-  SKEP_CO_TRY_ASSIGN(place.log_level, drivers::log_level_of(config_.log_level));
+  SKEP_CO_TRY_ASSIGN(drivers::PluginEnvironment place, plugin_environment(config_, name_));
   drivers::DriverSetOptions options;
-  options.lb = config_.balancers;
+  options.lb = installed_.held().balancers(config_);
   options.fresh_lb = [this] {
-    return base::load_config(config_.path).map([](const auto& now) { return now.balancers; });
+    return base::load_config(config_.path).map([this](const auto& now) {
+      return installed_.held().balancers(now);
+    });
   };
   options.swap_lb = [this]() -> asio::awaitable<Status> {
+    follow_balancer();
     const Status swapped = co_await agent_->swap_balancer();
     notify_description_changed();
     co_return swapped;
@@ -128,52 +134,89 @@ asio::awaitable<Status> TaskHost::start_drivers() {
   // The work is posted, because DriverSet calls this in the middle of a state change.
   options.changed = [this] {
     asio::post(loop_, [this] {
+      if (agent_ && !stopping_) {
+        drivers_->choose_lb();
+        follow_balancer();
+      }
       notify_description_changed();
       drivers_changed_.notify();
     });
   };
-  options.fresh_config = [this](const std::string& name) { return fresh_config(name); };
-  drivers_ =
-      co_await drivers::DriverSet::load(std::move(configs), std::move(place), std::move(options));
-  // Fail if a configured driver was rejected, instead of running without it. A driver whose process
-  // has merely died isn't an error here: it counts as unhealthy, and is restarted.
-  for (const drivers::DriverState& state : drivers_->states()) {
-    if (state.refused) co_return fail(*state.refused);
-  }
+  options.fresh_configs = [this] { return fresh_configs(); };
+  options.added = [this](const std::string& name) { attach(name); };
+  options.removing = [this](const std::string& name) {
+    agent_->remove_driver(*drivers_->plugin(name).value());
+    std::erase_if(network_plugins_, [&](const auto& one) { return one.second == name; });
+  };
+  options.reloaded = [this] { installed_.retry(); };
+  // A driver that is refused costs only what uses it. start_agent() fails if every task would.
+  drivers_ = co_await drivers::DriverSet::load(installed_.held().all_configs(config_),
+                                               std::move(place), std::move(options));
+  co_await installed_.fall_back(*drivers_);
   co_return Status{};
 }
 
-Result<drivers::PluginConfig> TaskHost::fresh_config(const std::string& name) const {
+Result<std::vector<drivers::PluginConfig>> TaskHost::fresh_configs() const {
   SKEP_TRY_ASSIGN(const base::Config now, base::load_config(config_.path));
-  const auto section = now.plugins.find(name);
-  if (section != now.plugins.end()) return plugin_config(section->second);
-  if (docker_plugins_.contains(name)) return docker_plugin_config(name, now);
-  return fail(ErrorKind::conflict, "plugin " + name + " is not in " +
-                                       (now.path.empty() ? "the configuration" : now.path) +
-                                       " any more: removing it needs a restart of skepd");
+  std::vector<drivers::PluginConfig> configs = installed_.held().all_configs(now);
+  for (const std::string& name : docker_plugins_) {
+    if (drivers_->state(name) &&
+        std::ranges::count(configs, name, &drivers::PluginConfig::name) == 0)
+      configs.push_back(docker_plugin_config(name, now));
+  }
+  return configs;
 }
 
-// Decides which network driver name selects which plugin. The [network_drivers] configuration comes
-// first. A plugin that it doesn't mention goes by the name of its own configuration section,
-// without any "net-" prefix: the plugin "net-foo" becomes the driver "foo".
-void TaskHost::name_network_plugins() {
-  network_plugins_ = config_.network_drivers;
-  std::set<std::string> named;
-  for (const auto& [name, plugin] : network_plugins_) named.insert(plugin);
-  for (const std::string& plugin : drivers_->network_names()) {
-    if (named.contains(plugin)) continue;
-    const std::string name = plugin.starts_with("net-") ? plugin.substr(4) : plugin;
-    if (model::is_among(name, "bridge overlay host null") || name.empty() ||
-        !network_plugins_.emplace(name, plugin).second) {
-      base::log_warning("node", "plugin " + plugin + " is not used, because the name '" + name +
-                                    "' isn't free; give it a name in [network_drivers]");
-    }
+// Decides which network driver names select `plugin`. The table [network_drivers] of `config` comes first. A
+// plugin that it doesn't mention goes by model::network_driver_name().
+void TaskHost::name_network_plugin(const std::string& plugin, const base::Config& config) {
+  bool is_named = false;
+  for (const auto& [name, other] : config.network_drivers) {
+    if (other == plugin) network_plugins_.emplace(name, plugin);
+    is_named |= other == plugin;
   }
+  const std::string name = model::network_driver_name(plugin);
+  if (is_named) return;
+  if (model::is_among(name, "bridge overlay host null") || name.empty() ||
+      !network_plugins_.emplace(name, plugin).second) {
+    base::log_warning("node", "plugin " + plugin + " is not used, because the name '" + name +
+                                  "' isn't free; give it a name in [network_drivers]");
+  }
+}
+
+// Gives the agent a driver that was loaded after the others.
+void TaskHost::attach(const std::string& name) {
+  if (!agent_) return;
+  for (const drivers::DriverSet::VolumeMember& member : drivers_->volumes()) {
+    if (member.name == name) agent_->add_volume_driver(named_volume_driver(member));
+  }
+  for (const auto& [other, driver] : drivers_->balancers()) {
+    if (other == name) agent_->add_balancer(name, *driver);
+  }
+  const Result<drivers::NetworkDriver*> network = drivers_->network(name);
+  if (!network) return;
+  base::Config now = base::load_config(config_.path).value_or(config_);
+  std::erase_if(now.network_drivers,
+                [](const auto& one) { return model::is_among(one.first, "bridge overlay"); });
+  name_network_plugin(name, now);
+  for (const auto& [driver_name, plugin] : network_plugins_) {
+    if (plugin == name) agent_->add_network_driver(driver_name, **network);
+  }
+}
+
+// Tells the agent if another balancer has taken over, or the present one's tunnel has changed.
+void TaskHost::follow_balancer() {
+  const Result<drivers::BalancerDriver*> driver = drivers_->lb();
+  const std::pair now(drivers_->lb_choice().name, driver && (*driver)->has_private_tunnel);
+  if (std::exchange(balancer_, now) != now && agent_) agent_->follow_balancer();
 }
 
 Result<agent::NetworkDrivers> TaskHost::network_drivers() {
   std::map<std::string, drivers::NetworkDriver*> all;
   for (const auto& [name, plugin] : network_plugins_) {
+    const bool is_refused =
+        drivers_->state(plugin).value_or(drivers::DriverState()).refused.has_value();
+    if (is_refused && !model::is_among(name, "bridge overlay")) continue;
     SKEP_TRY_ASSIGN(drivers::NetworkDriver * driver, drivers_->network(plugin));
     all[name] = driver;
     if (!model::is_among(name, "bridge overlay") || !driver->reported ||
@@ -217,7 +260,9 @@ asio::awaitable<Status> TaskHost::can_encrypt() {
 asio::awaitable<Status> TaskHost::start_agent() {
   SKEP_CO_TRY_ASSIGN(drivers::RuntimeDriver * runtime, drivers_->runtime());
   boot_id_ = boot_id_in(config_.run_dir);
-  name_network_plugins();
+  network_plugins_ = config_.network_drivers;
+  for (const std::string& plugin : drivers_->network_names()) name_network_plugin(plugin, config_);
+  follow_balancer();
   SKEP_CO_TRY_ASSIGN(const agent::NetworkDrivers networks, network_drivers());
   agent::AgentOptions options;
   options.data_dir = config_.data_dir;
@@ -247,8 +292,7 @@ asio::awaitable<Status> TaskHost::start_agent() {
   options.report_volume = events_.report_volume;
   std::vector<agent::NamedVolumeDriver> volumes;
   for (const drivers::DriverSet::VolumeMember& member : drivers_->volumes()) {
-    const std::string& name = is_volume_adapter(member.id) ? member.name : member.id;
-    volumes.push_back({model::volume_driver_name(name), member.name, member.driver});
+    volumes.push_back(named_volume_driver(member));
     if (member.id == model::kLocalVolumePlugin) local_name = member.name;
   }
   options.local_volumes = local_volumes_folder(config_, local_name);
@@ -260,10 +304,13 @@ asio::awaitable<Status> TaskHost::start_agent() {
 void TaskHost::start_monitoring(async::CoroutineGroup& group) {
   group.start(probe_periodically());
   group.start(discover_periodically());
+  group.start(check_periodically());
+  trials_.start(installed_.run(*drivers_, *agent_));
 }
 
 void TaskHost::stop_monitoring() {
   stopping_ = true;
+  trials_.cancel();
   drivers_changed_.notify();
 }
 
@@ -274,8 +321,19 @@ asio::awaitable<void> TaskHost::probe_periodically() {
     // Wake early if a driver's state changes: probe_pause() depends on it, so it is computed again.
     co_await drivers_changed_.changed_within(pause);
     if (base::mono_now() >= due && !stopping_) co_await drivers_->probe();
-    if (!stopping_) agent_->refresh_volume_drivers();
+    if (stopping_) co_return;
+    agent_->refresh_volume_drivers();
+    follow_balancer();
     notify_description_changed();  // a balancer may have become ready, and routes change
+  }
+}
+
+asio::awaitable<void> TaskHost::check_periodically() {
+  while (!stopping_) {
+    const std::string before = start_check_.error();
+    co_await start_check_.update(config_, installed_.saved());
+    if (start_check_.error() != before) notify_description_changed();
+    co_await async::sleep_for(base::until_next(kStartCheckPeriod));
   }
 }
 
@@ -287,20 +345,18 @@ asio::awaitable<void> TaskHost::discover_volume_plugins() {
   const std::set<std::string> names = drivers::find_docker_plugins(config_.volume_driver_dirs);
   for (const std::string& name : names) {
     // Each plugin is tried once. A configured plugin of the same name has precedence.
-    if (config_.plugins.contains(name) || !docker_plugins_.insert(name).second) continue;
-    Result<drivers::VolumeDriver*> added =
+    if (drivers_->state(name) || !docker_plugins_.insert(name).second) continue;
+    Status added =
         fail(ErrorKind::invalid, fmt::format("there are more than {}", kDockerPluginsMax));
     if (docker_plugins_.size() <= kDockerPluginsMax)
-      added = co_await drivers_->add_volume_driver(docker_plugin_config(name, config_));
+      added = co_await drivers_->apply(docker_plugin_config(name, config_),
+                                       drivers::DriverSet::Wait::briefly);
     if (stopping_) co_return;
     if (!added) {
       base::log_error("node", "Docker plugin " + name + " is not used: " + added.error().message);
       continue;
     }
     base::log_info("node", "found the Docker plugin " + name);
-    if (agent_) agent_->add_volume_driver({name, name, *added});
-    drivers_changed_.notify();
-    notify_description_changed();
   }
 }
 
@@ -317,6 +373,35 @@ void TaskHost::notify_description_changed() {
   if (!stopping_) events_.description_changed();
 }
 
+std::vector<model::DriverReport> TaskHost::driver_reports() const {
+  using Report = model::DriverReport;
+  std::vector<Report> reports;
+  for (const drivers::DriverState& state : drivers_->states()) {
+    Report report{state.name, state.version, model::driver_kind(state.interfaces)};
+    report.source = state.installed ? Report::Source::cluster
+                    : state.shipped ? Report::Source::shipped
+                                    : Report::Source::node;
+    const bool is_serving = state.run.state == drivers::RunState::serving;
+    if (state.refused || state.unhealthy() ||
+        (is_serving && state.probe == drivers::ProbeState::broken)) {
+      report.health = Report::Health::failing;
+    } else if (!is_serving || state.probe != drivers::ProbeState::ready) {
+      report.health = Report::Health::not_ready;
+    }
+    if (report.health != Report::Health::ready)
+      report.reason = state.refused ? state.refused->message
+                      : is_serving  ? state.reason
+                                    : state.run.reason;
+    report.reason = report.reason.substr(0, kReasonBytesMax);
+    report.private_tunnel = state.private_tunnel;
+    report.in_use = state.name == drivers_->lb_choice().name ||
+                    (state.installed && !state.refused &&
+                     agent_->use_of(*drivers_->plugin(state.name).value()).has_objects);
+    reports.push_back(std::move(report));
+  }
+  return reports;
+}
+
 // Omits unhealthy drivers, so that tasks that need them aren't scheduled here. Without a healthy
 // runtime driver, the node gets no new tasks at all. Running tasks continue.
 model::NodeDescription TaskHost::description() const {
@@ -326,8 +411,10 @@ model::NodeDescription TaskHost::description() const {
   bool has_overlay = false;
   std::string balancer;
   for (const drivers::DriverState& state : drivers_->states()) {
-    if (state.unhealthy()) {
-      model::append_item(errors, "; ", state.run.reason);
+    if (state.refused || state.unhealthy()) {
+      model::append_item(
+          errors, "; ",
+          (state.refused ? state.refused->message : state.run.reason).substr(0, kReasonBytesMax));
       continue;
     }
     for (const auto& [name, plugin] : network_plugins_) {
@@ -371,6 +458,11 @@ model::NodeDescription TaskHost::description() const {
   }
   model::NodeDescription description = agent_->description(std::move(plugins));
   description.boot_id = boot_id_;
+  description.drivers = driver_reports();
+  description.plugin_outcomes = installed_.outcomes();
+  for (model::PluginOutcome& one : description.plugin_outcomes)
+    one.reason = one.reason.substr(0, kReasonBytesMax);
+  description.start_error = start_check_.error().substr(0, kReasonBytesMax);
   description.error += (description.error.empty() || errors.empty() ? "" : "; ") + errors;
   description.presence_token = presence_token_;
   if (!has_runtime) description.takes_no_tasks = true;

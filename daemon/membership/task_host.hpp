@@ -19,6 +19,8 @@
 #include "daemon/base/config.hpp"
 #include "daemon/dns/resolver.hpp"
 #include "daemon/drivers/driver_set.hpp"
+#include "daemon/membership/installed_plugins.hpp"
+#include "daemon/membership/start_check.hpp"
 
 namespace skep::membership {
 
@@ -35,14 +37,15 @@ class TaskHost {
     std::function<void(std::vector<agent::TaskReport>)> report;
     agent::PullFromManagers pull_from_managers;
     agent::WantedImages wanted_images;
+    OpenDownload open_download;
   };
 
   TaskHost(asio::any_io_executor loop, const base::Config& config, Events events);
 
   // Loads the drivers and starts the agent. Everything below requires that this succeeded.
   asio::awaitable<Status> start();
-  // Starts two background coroutines in `group`: one checks the drivers' health, and the other
-  // looks for new Docker volume plugins. They run until stop_monitoring().
+  // Starts coroutines in `group` that check the drivers' health and files, and look for new Docker volume
+  // plugins. They run until stop_monitoring(), and so do the trials of installed plugins.
   void start_monitoring(async::CoroutineGroup& group);
   // Stops probing the drivers, discovering volume plugins and sending description_changed events.
   // The agent and the drivers keep running.
@@ -50,6 +53,7 @@ class TaskHost {
 
   agent::Agent& agent() { return *agent_; }
   drivers::DriverSet& driver_set() { return *drivers_; }
+  InstalledPlugins& installed_plugins() { return installed_; }
   const std::string& hostname() const { return hostname_; }
   // This node's description, for the scheduler.
   model::NodeDescription description() const;
@@ -59,8 +63,12 @@ class TaskHost {
 
  private:
   asio::awaitable<Status> start_drivers();
-  Result<drivers::PluginConfig> fresh_config(const std::string& name) const;
-  void name_network_plugins();
+  Result<std::vector<drivers::PluginConfig>> fresh_configs() const;
+  void name_network_plugin(const std::string& plugin, const base::Config& config);
+  void attach(const std::string& name);
+  void follow_balancer();
+  std::vector<model::DriverReport> driver_reports() const;
+  asio::awaitable<void> check_periodically();
   Result<agent::NetworkDrivers> network_drivers();
   asio::awaitable<Status> start_agent();
   asio::awaitable<void> probe_periodically();
@@ -83,6 +91,11 @@ class TaskHost {
   std::unique_ptr<ports::Reservations> reservations_;   // null without an overlay driver
   std::map<std::string, std::string> network_plugins_;  // by the driver name that each serves
   std::unique_ptr<agent::Agent> agent_;
+  std::pair<std::string, bool>
+      balancer_;  // the name of the one in use, and whether its tunnel is private
+  InstalledPlugins installed_;
+  StartCheck start_check_;
+  async::CoroutineGroup trials_;
 };
 
 }  // namespace skep::membership

@@ -53,6 +53,7 @@ void add_entry(const endpoints::TaskEntry& task, rpc::TopicPage& page) {
   out->set_address(task.address.bits);
   out->set_serves(task.serves);
   out->set_starting(task.starting);
+  out->set_private_tunnel(task.private_tunnel);
   out->set_hostname(task.hostname);
   codec::encode(task.former_names, out->mutable_former_names());
   out->set_has_own_ports(task.own_ports.has_value());
@@ -97,6 +98,7 @@ Result<endpoints::TaskEntry> read_entry(const rpc::TaskEntry& from) {
   SKEP_TRY_ASSIGN(const endpoints::NodeEntry node, read_entry(from.node()));
   endpoints::TaskEntry task{id, service, from.name(), node, {from.address()}, from.serves()};
   task.starting = from.starting();
+  task.private_tunnel = from.private_tunnel();
   task.hostname = from.hostname();
   task.former_names = codec::decode_texts(from.former_names());
   if (!from.has_own_ports()) return task;

@@ -254,6 +254,7 @@ void fields(auto& field, Is<MergeRequest> auto& value) {
   field("Wish", value.wish);
   field("Manifest", value.manifest);
   field("Filled", value.filled);
+  field("Prepares", value.prepares);
 }
 
 void fields(auto& field, Is<RestoredImage> auto& value) {
@@ -264,6 +265,7 @@ void fields(auto& field, Is<RestoredImage> auto& value) {
 void fields(auto& field, Is<MergeAnswer> auto& value) {
   field("Targets", value.targets);
   field("Images", value.images);
+  field("Prerequisites", value.prerequisites);
   field("Services", value.services);
   field("Notes", value.notes);
   field("LeftOut", value.left_out);

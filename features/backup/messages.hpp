@@ -105,6 +105,7 @@ struct MergeRequest {
   RestoreWish wish;
   Manifest manifest;
   std::optional<std::vector<Target>> filled{};  // the targets of the first answer: makes the writes
+  bool prepares = false;  // meets the plan's prerequisites. Only the answer's `left_out` counts.
 };
 
 struct RestoredImage {
@@ -114,6 +115,7 @@ struct RestoredImage {
 struct MergeAnswer {
   std::vector<Target> targets{};
   std::vector<RestoredImage> images{};
+  std::vector<RestoredImage> prerequisites{};  // each with its title, and its image if it has one
   std::vector<std::string> services{}, notes{}, left_out{};
 };
 

@@ -143,7 +143,8 @@ Result<int> sealed_copy(int source, const std::string& path) {
   return copy;
 }
 
-Result<std::vector<Elf64_Phdr>> program_headers(int descriptor, const std::string& path) {
+Result<std::vector<Elf64_Phdr>> program_headers(int descriptor, const std::string& path,
+                                                uint16_t machine) {
   Elf64_Ehdr header{};
   if (!read_at(descriptor, &header, sizeof header, 0) ||
       std::memcmp(header.e_ident, ELFMAG, SELFMAG) != 0) {
@@ -152,7 +153,7 @@ Result<std::vector<Elf64_Phdr>> program_headers(int descriptor, const std::strin
         fmt::format("not_elf: {} is not a shared object; give the path of a .so file", path));
   }
   if (header.e_ident[EI_CLASS] != ELFCLASS64 || header.e_ident[EI_DATA] != ELFDATA2LSB ||
-      header.e_machine != kOwnMachine) {
+      header.e_machine != machine) {
     return fail(ErrorKind::invalid,
                 fmt::format("wrong_machine: {} is for ELF machine {}, this host is {}; install the "
                             "build for this machine",
@@ -238,10 +239,28 @@ std::vector<std::string> split(std::string_view text, char separator) {
   return parts;
 }
 
+Result<PluginIdentity> read_note_for(uint16_t machine, int descriptor, const std::string& path) {
+  SKEP_TRY_ASSIGN(const std::vector<Elf64_Phdr> headers,
+                  program_headers(descriptor, path, machine));
+  for (const Elf64_Phdr& header : headers) {
+    if (header.p_type != PT_NOTE || header.p_filesz > kNoteSegmentMax) continue;
+    std::string segment(header.p_filesz, '\0');
+    if (!read_at(descriptor, segment.data(), segment.size(), header.p_offset)) {
+      return fail(ErrorKind::invalid,
+                  fmt::format("not_elf: {} is cut short; install it again", path));
+    }
+    if (const std::optional<std::string> text = find_note(segment)) return parse_note(*text, path);
+  }
+  return fail(ErrorKind::invalid, fmt::format("no_note: {} carries no skep note, so it is not a "
+                                              "plugin; its author must add SKEP_DECLARE_NOTE",
+                                              path));
+}
+
 }  // namespace
 
 Result<CheckedFile> CheckedFile::open(const std::string& path,
-                                      const std::optional<std::string>& sha256, LoadBy by) {
+                                      const std::optional<std::string>& sha256, LoadBy by,
+                                      Folders folders) {
   if (!path.starts_with('/')) {
     return fail(ErrorKind::invalid,
                 fmt::format("not_a_file: {} is not an absolute path; write it in full", path));
@@ -267,7 +286,7 @@ Result<CheckedFile> CheckedFile::open(const std::string& path,
         fmt::format("not_a_file: {} is not a regular file; give the path of a .so file", path));
   }
   SKEP_TRY(check_rights(status, path, false));
-  SKEP_TRY(check_folders(path));
+  if (folders == Folders::checked) SKEP_TRY(check_folders(path));
   SKEP_TRY_ASSIGN(const int copy, sealed_copy(descriptor, path));
   CheckedFile sealed(path, copy, by);
   if (!sha256) return sealed;
@@ -324,19 +343,16 @@ Result<PluginIdentity> read_note(const CheckedFile& file) {
 }
 
 Result<PluginIdentity> read_note(int descriptor, const std::string& path) {
-  SKEP_TRY_ASSIGN(const std::vector<Elf64_Phdr> headers, program_headers(descriptor, path));
-  for (const Elf64_Phdr& header : headers) {
-    if (header.p_type != PT_NOTE || header.p_filesz > kNoteSegmentMax) continue;
-    std::string segment(header.p_filesz, '\0');
-    if (!read_at(descriptor, segment.data(), segment.size(), header.p_offset)) {
-      return fail(ErrorKind::invalid,
-                  fmt::format("not_elf: {} is cut short; install it again", path));
-    }
-    if (const std::optional<std::string> text = find_note(segment)) return parse_note(*text, path);
-  }
-  return fail(ErrorKind::invalid, fmt::format("no_note: {} carries no skep note, so it is not a "
-                                              "plugin; its author must add SKEP_DECLARE_NOTE",
-                                              path));
+  return read_note_for(kOwnMachine, descriptor, path);
+}
+
+Result<PluginBuild> read_build(int descriptor, const std::string& path) {
+  Elf64_Ehdr header{};
+  const bool is_arm =
+      read_at(descriptor, &header, sizeof header, 0) && header.e_machine == EM_AARCH64;
+  SKEP_TRY_ASSIGN(PluginIdentity identity,
+                  read_note_for(is_arm ? EM_AARCH64 : EM_X86_64, descriptor, path));
+  return PluginBuild{std::move(identity), is_arm ? "arm64" : "amd64"};
 }
 
 Result<PluginIdentity> parse_note(std::string_view text, std::string_view path) {

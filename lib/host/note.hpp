@@ -49,11 +49,15 @@ class CheckedFile {
   // path lets a debugger find the symbols.
   enum class LoadBy : uint8_t { descriptor, path };
 
+  // Whether the folders above the file must belong to root. They needn't for a file in skepd's own data.
+  enum class Folders : uint8_t { checked, trusted };
+
   // Opens `path` without following a final symbolic link, and checks the owner, the mode and, if
   // given, the hash. The content is first copied into a sealed (immutable) memory file. load_path()
   // refers to that copy unless `by` selects the path. Blocks on the disk.
   static Result<CheckedFile> open(const std::string& path, const std::optional<std::string>& sha256,
-                                  LoadBy by = LoadBy::descriptor);
+                                  LoadBy by = LoadBy::descriptor,
+                                  Folders folders = Folders::checked);
 
   // Wraps a file that another process has checked. Takes ownership of `descriptor`. `path` is for
   // messages; with LoadBy::path it is also passed to dlopen, so that a debugger finds the symbols.
@@ -94,6 +98,14 @@ Result<std::vector<Place>> places_of(const std::string& path);
 Result<PluginIdentity> read_note(const CheckedFile& file);
 // Reads the ELF note of a file that is only inspected, never loaded. `path` is for messages.
 Result<PluginIdentity> read_note(int descriptor, const std::string& path);
+
+// A plugin's file that may be for another machine.
+struct PluginBuild {
+  PluginIdentity identity;
+  std::string architecture;  // OCI's name: "amd64" or "arm64"
+};
+// Like read_note(), but accepts a file for any architecture that skep runs on.
+Result<PluginBuild> read_build(int descriptor, const std::string& path);
 
 // Parses the ELF note's text, "abi=1.0;host=0;id=..;ver=..;ifs=..". `path` is for messages.
 Result<PluginIdentity> parse_note(std::string_view text, std::string_view path);

@@ -49,6 +49,7 @@
 #include "core/rules/project_folders.hpp"
 #include "tests/script/https_command.hpp"
 #include "tests/script/notify_command.hpp"
+#include "tests/script/plugin_command.hpp"
 #include "tests/script/status_command.hpp"
 #include "tests/script/transcript.hpp"
 #include "tests/script/volume_commands.hpp"
@@ -158,6 +159,7 @@ const std::map<std::string, Setting> kSettings = {
      SKEP_SETS(s.endpoint.emplace().ports = {{.target = 80,
                                       .published = static_cast<uint16_t>(std::stoul(v)),
                                       .mode = model::PublishMode::host}})},
+    {"port", SKEP_SETS(s.endpoint.emplace().ports = {{.target = 80, .published = static_cast<uint16_t>(std::stoul(v))}})},
     {"address", SKEP_SETS(s.labels["skep.publish.address"] = v)},
     {"per-node",
      SKEP_SETS(s.task.placement.emplace().max_replicas_per_node = std::stoull(v))},
@@ -200,6 +202,7 @@ class UpdateScript {
     if (!world_) return "error: `nodes N` comes first\n";
     if (verb == "https") return https_.run(*world_, words);
     if (verb == "notify") return notify_.run(*world_, words);
+    if (verb == "plugin") return plugin_.run(*world_, words);
     if (verb == "tasks") return history();
     if (verb == "claims") return claims();
     if (verb == "status") return show_status(*world_, words);
@@ -474,6 +477,7 @@ class UpdateScript {
   std::optional<VolumeScript> volumes_;
   HttpsScript https_;
   NotifyScript notify_;
+  PluginScript plugin_;
   model::ServiceId service_;
   std::string shown_;
 };

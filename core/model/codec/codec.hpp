@@ -44,6 +44,8 @@
   X(NodeTrust, "trust")                  \
   X(Notifications, "notifications")      \
   X(OverlayEndpoint, "overlay endpoint") \
+  X(PluginChange, "plugin change")       \
+  X(PluginOrder, "plugin order")         \
   X(Port, "port")                        \
   X(PortConfig, "port")                  \
   X(RemovedNode, "removed node")         \

@@ -12,6 +12,7 @@
 #include "core/model/codec/https_tables.hpp"
 #include "core/model/codec/network.pb.h"
 #include "core/model/codec/notify_tables.hpp"
+#include "core/model/codec/plugin_tables.hpp"
 #include "core/model/codec/required_level.hpp"
 #include "core/model/codec/stack.pb.h"
 #include "core/model/codec/volume.pb.h"
@@ -140,26 +141,6 @@ void fields(auto& visit, Is<model::User> auto& value) {
   SKEP_FIELD(address);
 }
 
-void fields(auto& visit, Is<model::PlatformManifest> auto& value) {
-  SKEP_FIELD(architecture);
-  SKEP_FIELD(digest);
-  SKEP_FIELD(media_type);
-  SKEP_FIELD(size);
-}
-
-void fields(auto& visit, Is<model::StoredImage> auto& value) {
-  SKEP_FIELD(name);
-  SKEP_FIELD(digest);
-  SKEP_FIELD(media_type);
-  SKEP_FIELD(manifest_size);
-  SKEP_FIELD(size);
-  SKEP_FIELD(platforms);
-  SKEP_FIELD_AS(pushed_at, pushed_at_unix_ns);
-  SKEP_FIELD(replaced);
-  SKEP_FIELD(extends);
-  SKEP_FIELD(owner);
-}
-
 void fields(auto& visit, Is<model::Cluster> auto& value) {
   SKEP_FIELD(id);
   SKEP_FIELD(meta);
@@ -186,6 +167,7 @@ void fields(auto& visit, Is<model::Cluster> auto& value) {
   SKEP_FIELD(failing_sites);
   SKEP_FIELD(backups);
   SKEP_FIELD(notifications);
+  SKEP_FIELD(plugins);
   SKEP_FIELD(images);
   SKEP_FIELD(feature_level);
 }
@@ -250,6 +232,10 @@ void fields(auto& visit, Is<model::NodeDescription> auto& value) {
   SKEP_FIELD(encrypted_tunnel);
   SKEP_FIELD(cluster_drivers);
   SKEP_FIELD(shared_drivers);
+  SKEP_FIELD(drivers);
+  SKEP_FIELD(plugin_outcomes);
+  SKEP_FIELD(start_error);
+  SKEP_FIELD(has_frozen_rules);
   SKEP_FIELD(public_key);
 }
 
@@ -555,6 +541,7 @@ void fields(auto& visit, Is<model::Rollout> auto& value) {
   SKEP_FIELD(canary);
   SKEP_FIELD(slots_expected);
   SKEP_FIELD(slots_missing);
+  SKEP_FIELD(held_by);
   SKEP_FIELD(note);
 }
 
@@ -609,6 +596,7 @@ void fields(auto& visit, Is<model::TaskCondition> auto& value) {
   SKEP_FIELD_AS(causes.out_of_memory, caused_by_out_of_memory);
   SKEP_FIELD_AS(causes.resources, caused_by_resources);
   SKEP_FIELD_AS(causes.constraints, caused_by_constraints);
+  SKEP_FIELD_AS(causes.exhausted, caused_by_exhaustion);
 }
 
 void fields(auto& visit, Is<model::TaskStatus> auto& value) {

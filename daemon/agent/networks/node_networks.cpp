@@ -30,7 +30,9 @@ NodeNetworks::NodeNetworks(asio::any_io_executor loop, const AgentOptions& optio
                [this] { sandboxes.reattach(); }}),
       sandboxes(loop, options, bridge, user_networks, cluster),
       options_(options),
-      background_(background) {}
+      background_(background) {
+  for (const auto& [name, driver] : all_drivers.others) offered.insert(name);
+}
 
 NodeNetworks::~NodeNetworks() {
   for (drivers::NetworkDriver* driver : other_drivers()) driver->forget_source();
@@ -64,6 +66,31 @@ drivers::RestorePlan NodeNetworks::plan_for(const drivers::NetworkDriver& driver
   return plan;
 }
 
+asio::awaitable<void> NodeNetworks::restore(drivers::NetworkDriver* driver) {
+  drivers::RestoreSource source = [this, driver] { return plan_for(*driver); };
+  warn_on_error(co_await driver->restore_from(std::move(source)), "networks are not restored yet");
+}
+
+void NodeNetworks::add_driver(const std::string& name, drivers::NetworkDriver& driver) {
+  const bool is_new = !other_drivers().contains(&driver);
+  all_drivers.others[name] = &driver;
+  offered.insert(name);
+  cluster.plane().add_driver(name, driver);
+  if (is_new) background_.start(restore(&driver));
+}
+
+bool NodeNetworks::has_networks_of(const drivers::Plugin& plugin) const {
+  const auto is_its = [&](const StoredNetwork& network) {
+    const Result<drivers::NetworkDriver*> driver = all_drivers.other(network.driver);
+    return driver && (*driver)->plugin() == &plugin;
+  };
+  return std::ranges::any_of(user_networks.all(),
+                             [&](const auto& one) { return is_its(one.second); }) ||
+         std::ranges::any_of(cluster.all(), [&](const auto& one) {
+           return one.second.present() && is_its(one.second.stored());
+         });
+}
+
 asio::awaitable<Status> NodeNetworks::start(const std::vector<StoredSandbox>& stored,
                                             bool all_known) {
   SKEP_CO_TRY(user_networks.load());
@@ -73,11 +100,7 @@ asio::awaitable<Status> NodeNetworks::start(const std::vector<StoredSandbox>& st
   };
   co_await bridge.restore(std::move(known));
   SKEP_CO_TRY(co_await cluster.start());
-  for (drivers::NetworkDriver* driver : other_drivers()) {
-    drivers::RestoreSource source = [this, driver] { return plan_for(*driver); };
-    warn_on_error(co_await driver->restore_from(std::move(source)),
-                  "networks are not restored yet");
-  }
+  for (drivers::NetworkDriver* driver : other_drivers()) co_await restore(driver);
   if (cluster.plane().configured()) background_.start(sandboxes.keep_attached());
   background_.start(sandboxes.overlay_addresses().run());
   co_return Status();
@@ -94,7 +117,8 @@ asio::awaitable<void> NodeNetworks::adopt_existing(std::vector<StoredSandbox> lo
 std::vector<Networks::Driver> NodeNetworks::drivers() const {
   std::vector<Driver> all = {{model::kBridgeNetwork}};
   if (cluster.plane().usable()) all.push_back({.name = model::kOverlayDriver, .global = true});
-  for (const auto& [name, driver] : all_drivers.others) all.push_back({name, driver->is_global()});
+  for (const std::string& name : offered)
+    all.push_back({name, all_drivers.others.at(name)->is_global()});
   std::ranges::sort(all, {}, &Driver::name);
   return all;
 }

@@ -38,7 +38,14 @@ class NodeNetworks final : public Networks {
   // A standalone container's networks, for `docker inspect`. `endpoints` is empty unless it runs.
   std::vector<ContainerNetwork> shown(const Sandbox& sandbox, const Endpoints& endpoints) const;
 
-  const NetworkDrivers all_drivers;
+  // Adds a driver that appeared after start(), as NetworkDrivers::others has them.
+  void add_driver(const std::string& name, drivers::NetworkDriver& driver);
+  // Whether this node has a network of the driver.
+  bool has_networks_of(const drivers::Plugin& plugin) const;
+
+  NetworkDrivers all_drivers;
+  std::set<std::string>
+      offered;  // the names among `all_drivers.others` whose driver wasn't removed
   LocalNetwork bridge;
   UserNetworks user_networks;
   ClusterNetworks cluster;
@@ -46,6 +53,7 @@ class NodeNetworks final : public Networks {
 
  private:
   std::set<drivers::NetworkDriver*> other_drivers() const;
+  asio::awaitable<void> restore(drivers::NetworkDriver* driver);
   drivers::RestorePlan plan_for(const drivers::NetworkDriver& driver);
 
   const AgentOptions& options_;

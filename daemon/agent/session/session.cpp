@@ -412,6 +412,13 @@ Status AgentSession::State::take_session_item(const LinkPtr& link, const std::st
   take_trust(link, item);
   for (const rpc::TunnelOrder& order : item.tunnels()) open_tunnel(order);
   if (events.on_metrics_port) events.on_metrics_port(static_cast<uint16_t>(item.metrics_port()));
+  if (item.has_plugins() && events.on_plugins) {
+    std::vector<model::PluginOrder> orders;
+    for (const proto::PluginOrder& order : item.plugins().orders()) {
+      SKEP_TRY_ASSIGN(orders.emplace_back(), codec::decode(order));
+    }
+    events.on_plugins(std::move(orders));
+  }
   if (node && events.on_node && !stopped) events.on_node(*node);
   return {};
 }

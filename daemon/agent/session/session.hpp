@@ -100,6 +100,8 @@ struct SessionEvents {
   std::function<void(const model::Node&)> on_node;
   // Receives the cluster's port for metrics, or 0, at the start of each session and after any change.
   std::function<void(uint16_t)> on_metrics_port;
+  // Receives all orders for the cluster's installed plugins, at the start of each session and after any change.
+  std::function<void(std::vector<model::PluginOrder>)> on_plugins;
   // Receives the list of managers when it changes. The callback should persist it.
   std::function<void(const std::vector<ManagerAddress>&)> on_managers;
   // Called when the managers report a higher generation number, which means that their raft group

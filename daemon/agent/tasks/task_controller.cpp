@@ -331,7 +331,8 @@ asio::awaitable<void> TaskController::prepare_step() {
     report_retry(prepared.error());
     co_await pause();
   } else {
-    end_as(TaskState::rejected, prepared.error().message);
+    end_as(TaskState::rejected, prepared.error().message,
+           {.exhausted = prepared.error().kind == ErrorKind::exhausted});
   }
 }
 

@@ -309,6 +309,14 @@ asio::awaitable<Result<int64_t>> NodeVolumes::usage(std::string name) {
   co_return co_await owner->named.driver->usage(name);
 }
 
+asio::awaitable<Result<VolumeDetails>> NodeVolumes::details(std::string name) {
+  SKEP_CO_TRY_ASSIGN(const Volume volume, find(name));
+  if (is_plain_folder(volume.driver, volume.options)) co_return VolumeDetails();
+  SKEP_CO_TRY_ASSIGN(Driver * owner, drivers_.find(volume.driver));
+  SKEP_CO_TRY_ASSIGN(const drivers::Volume known, co_await owner->named.driver->get(name));
+  co_return VolumeDetails{known.status, known.capacity_bytes};
+}
+
 // --- mounting and releasing volumes
 
 std::string NodeVolumes::name_of(const std::string& container, const model::Mount& mount) {
@@ -501,6 +509,8 @@ std::vector<ContainerMount> NodeVolumes::shown_mounts(
 }
 
 void NodeVolumes::publish_event(const StoredVolume& row, std::string action, model::Labels more) {
+  // The node's description says whether an installed driver has volumes.
+  if (row.driver != model::kLocalVolumeDriver && more.empty()) options_.description_changed();
   more["driver"] = row.driver;
   events_.publish({"volume", std::move(action), row.name, std::move(more)});
 }

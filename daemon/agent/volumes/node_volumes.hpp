@@ -50,6 +50,7 @@ class NodeVolumes final : public Volumes {
   asio::awaitable<Result<Volume>> create(VolumeSpec wish) override;
   asio::awaitable<Status> remove(std::string name, bool force) override;
   asio::awaitable<Result<int64_t>> usage(std::string name) override;
+  asio::awaitable<Result<VolumeDetails>> details(std::string name) override;
   std::vector<std::string> drivers() const override;
 
   // Mounts a volume for `container`, and records that the container uses it. Creates the volume if

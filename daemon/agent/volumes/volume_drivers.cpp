@@ -69,9 +69,10 @@ asio::awaitable<Status> VolumeDrivers::ready(Driver& driver, std::string name) {
 
 asio::awaitable<Status> VolumeDrivers::await_inventories() {
   const auto limit = base::mono_time() + kReadyWait;
-  for (size_t i = 0; i < drivers_.size(); ++i) {  // drivers may be added during a wait
+  for (size_t i = 0; i < drivers_.size(); ++i) {  // drivers may come and go during a wait
     Driver& driver = *drivers_[i];
     const Status listed = co_await await_flag(driver, driver.told, limit);
+    if (driver.removed) co_return co_await await_inventories();
     if (listed) continue;
     co_return fail(listed.error().within(
         "it may be a volume of " + driver.title() +
@@ -108,6 +109,19 @@ void VolumeDrivers::add(NamedVolumeDriver driver) {
   if (restore_begun_) background_.start(restore(*drivers_.back()));
 }
 
+void VolumeDrivers::remove(const drivers::Plugin& plugin) {
+  const auto at = std::ranges::find(drivers_, &plugin,
+                                    [](const auto& one) { return one->named.driver->plugin(); });
+  if (at == drivers_.end()) return;
+  Driver& driver = *removed_.emplace_back(std::move(*at));
+  drivers_.erase(at);
+  driver.removed = true;
+  driver.error = "it was removed";
+  driver.named.driver->forget_source();
+  driver.changed.notify();
+  driver.more_withheld.notify();
+}
+
 bool VolumeDrivers::inventory_incomplete() const {
   return std::any_of(drivers_.begin(), drivers_.end(),
                      [](const auto& driver) { return !driver->told; });
@@ -125,7 +139,7 @@ void VolumeDrivers::set_wait_reason(const std::string& why) {
 // restart of the driver.
 asio::awaitable<void> VolumeDrivers::restore(Driver& driver) {
   Backoff backoff(options_.retry_first, options_.retry_max);
-  while (true) {
+  while (!driver.removed) {
     Status done;
     if (driver.ready) {
       done = co_await restore_again(driver);
@@ -143,7 +157,7 @@ asio::awaitable<void> VolumeDrivers::restore(Driver& driver) {
     }
     if (done && driver.withheld.empty() && !driver.outdated) {
       backoff.reset();
-      while (driver.withheld.empty()) co_await driver.more_withheld.changed();
+      while (driver.withheld.empty() && !driver.removed) co_await driver.more_withheld.changed();
     }
     co_await async::sleep_for(backoff.next());
   }

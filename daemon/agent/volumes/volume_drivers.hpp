@@ -37,6 +37,7 @@ class VolumeDrivers {
     std::string scope = "local";
     std::optional<model::ClusterDriver> cluster;
     bool refreshing = false;
+    bool removed = false;
     bool told = false;                // has listed its volumes once for this agent.db
     bool ready = false;               // its volumes are restored
     std::string error;                // why it isn't ready
@@ -75,6 +76,10 @@ class VolumeDrivers {
   // Adds a driver, and tells it which volumes exist, as begin_restore() does for the initial
   // drivers.
   void add(NamedVolumeDriver driver);
+  // Hides the driver of `plugin`, if it is one of these. Pointers to it stay valid.
+  void remove(const drivers::Plugin& plugin);
+  // The driver's volumes, each with its holders.
+  VolumeHolders holders_at(const Driver& driver) const;
   // Whether agent.db may be missing volumes, because some driver hasn't listed its existing volumes
   // since the database was created. The only way to learn which containers use such volumes is to
   // inspect the containers.
@@ -110,7 +115,6 @@ class VolumeDrivers {
   asio::awaitable<Status> adopt(Driver& driver);
   Status adopt_one(Driver& driver, drivers::Volume known);
   drivers::RestorePlan plan(Driver& driver) const;
-  VolumeHolders holders_at(const Driver& driver) const;
   asio::awaitable<Status> read_cluster_support(Driver& driver);
   asio::awaitable<void> refresh(Driver& driver);
 
@@ -121,6 +125,7 @@ class VolumeDrivers {
   async::CoroutineGroup& background_;
   std::function<void()> on_ready_;
   std::vector<std::unique_ptr<Driver>> drivers_;
+  std::vector<std::unique_ptr<Driver>> removed_;
   VolumeHolders found_;                   // the users of volumes that aren't adopted yet
   std::set<std::string> released_early_;  // containers, before begin_restore()
   bool restore_begun_ = false;

@@ -13,6 +13,7 @@
 #include <boost/asio/awaitable.hpp>
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -33,6 +34,11 @@ struct Volume {
   std::string scope;              // "local" or "global"
   std::set<std::string> holders;  // ids of the containers using it
   bool cluster = false;           // the managers own it; list() leaves it out
+};
+
+struct VolumeDetails {
+  std::string status;  // a JSON object for people, or empty
+  std::optional<int64_t> capacity_bytes;
 };
 
 struct VolumeSpec {
@@ -63,6 +69,8 @@ class Volumes {
   virtual boost::asio::awaitable<Status> remove(std::string name, bool force) = 0;
   // The size of the volume's data in bytes. May be slow.
   virtual boost::asio::awaitable<Result<int64_t>> usage(std::string name) = 0;
+  // Asks the volume's driver for what only it knows.
+  virtual boost::asio::awaitable<Result<VolumeDetails>> details(std::string name) = 0;
 
   // The user-visible names of this node's drivers.
   virtual std::vector<std::string> drivers() const = 0;

@@ -16,7 +16,8 @@ namespace skep::api {
 namespace {
 
 bool is_enabled(const drivers::DriverState& state) {
-  return state.run.state == drivers::RunState::serving && state.probe == drivers::ProbeState::ready;
+  return !state.refused && state.run.state == drivers::RunState::serving &&
+         state.probe == drivers::ProbeState::ready;
 }
 
 // The driver's plugin capability in Docker's naming: "volumedriver" for "skep.volume/1", and so on.
@@ -32,6 +33,7 @@ nlohmann::json docker_plugin(const drivers::DriverState& state) {
   std::string description = bridged ? "Docker volume plugin" : state.id + " " + state.version;
   const std::string& reason = state.reason.empty() ? state.run.reason : state.reason;
   if (!is_enabled(state) && !reason.empty()) description = reason;
+  if (state.refused) description = state.refused->message;
   nlohmann::json plugin = {
       {"Id", state.name}, {"Name", state.name}, {"Enabled", is_enabled(state)}};
   plugin["Settings"] = nlohmann::json::object();

@@ -1,11 +1,12 @@
 // The endpoints that create, list, inspect, remove and prune this node's volumes. As in Docker, on
 // a manager they also cover cluster volumes, except that those are never pruned.
 //
-// Local volumes are listed from the agent's memory; only creating, removing and measuring a volume
+// Local volumes are listed from the agent's memory; only creating, inspecting, removing and measuring a volume
 // wait for its driver. A prune continues if it can't remove or measure a volume. It logs the
 // failure and reports it in `Warnings`, an extra field that Docker's clients ignore.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
+#include <nlohmann/json.hpp>
 
 #include "core/rules/features.hpp"
 #include "core/rules/mounts.hpp"
@@ -16,10 +17,13 @@
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/filters.hpp"
+#include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/skep/volume_records.hpp"
 #include "daemon/base/async/sleep.hpp"
+#include "daemon/base/async/within.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::api {
 namespace {
@@ -272,12 +276,32 @@ Answer list_volumes(Context& context, const Request& request, Exchange& exchange
   co_return co_await read.send(exchange, select);
 }
 
+// What the volume's driver says about it, as a JSON object. Empty if that is nothing.
+asio::awaitable<std::string> status_of(Context& context, std::string name) {
+  constexpr std::chrono::seconds kWaitMax{2};
+  const auto details = co_await async::within(kWaitMax, context.volumes.details(name));
+  nlohmann::json status;
+  if (details && *details) {
+    status = parse_json((*details)->status);
+    if (!status.is_object()) status = nullptr;
+    if ((*details)->capacity_bytes) status["CapacityBytes"] = *(*details)->capacity_bytes;
+  } else {
+    status["Error"] = details ? details->error().message : "its driver doesn't answer";
+  }
+  co_return status.empty() ? "" : json_text(status);
+}
+
 Answer inspect_volume(Context& context, const Request& request, Exchange&) {
   if (const auto row = find_cluster_volume(context, request.parameter("name")))
     co_return Response::json(
         cluster_volume_json(*context.control.store(), *row, request.principal.role));
   SKEP_CO_TRY_ASSIGN(const agent::Volume volume, context.volumes.find(request.parameter("name")));
-  co_return Response::json(docker_json::volume_to_json(view_of(volume, request)));
+  std::string text = docker_json::volume_to_json(view_of(volume, request));
+  if (request.principal.role != Role::read) {  // like the options, it may hold passwords
+    const std::string status = co_await status_of(context, volume.name);
+    if (!status.empty()) text.insert(text.rfind('}'), ",\"Status\":" + status);
+  }
+  co_return Response::json(std::move(text));
 }
 
 Answer remove_volume(Context& context, const Request& request, Exchange&) {

@@ -1,16 +1,20 @@
-// The endpoints of `skep plugin`, which list, inspect and reload this node's drivers.
+// The endpoints of `skep plugin`, which list, inspect and reload this node's drivers. A manager also lists those of
+// all nodes.
 //
+//   GET  /skep/v1/drivers                    [{"Name", "Version", "Kind", "Source", "Health", "Reason", "InUse",
+//                                            "Count", "Nodes": [NAME..], "IsOnAll"}..], one for the nodes that agree
 //   GET  /skep/v1/plugins                    {"plugins": [PLUGIN..], "lb": {"used": NAME | null,
 //                                            "passed_over": [{"name", "reason"}..]}}
-//   POST /skep/v1/plugins/reload             rereads the setting `balancers` -> the list above
+//   POST /skep/v1/plugins/reload             loads new sections, and rereads `balancers` -> the list above
 //   GET  /skep/v1/plugins/{name}             PLUGIN with details
 //   POST /skep/v1/plugins/{name}/reload      rereads its library and configuration -> PLUGIN;
 //                                            409 if that requires restarting skepd
+//   GET  /skep/v1/plugins/{name}/logs?after= [{"number", "time", "level", "text"}..], oldest first
 //   POST /skep/v1/plugins/{name}/log-level   {"level": "debug"|"info"|"warning"|"error"} -> PLUGIN
 //
 // "lb" says which balancer is in use, and why others were skipped. A PLUGIN has the fields name,
 // id, version, path, interfaces, isolation ("process"|"in-process"), pid (null if in-process),
-// state ("serving"|"restarting"|"unhealthy"|"ended"), reason, probe {"state", "reason"}, restarts,
+// state ("serving"|"restarting"|"unhealthy"|"ended"|"refused"), reason, probe {"state", "reason"}, restarts,
 // recent_losses, breaker (its circuit breaker: "open"|"closed") and log_level. The details are:
 //   config_schema, options_schema   objects or null
 //   config       with secrets hidden; null until its schema is known
@@ -21,6 +25,9 @@
 #include <chrono>
 #include <nlohmann/json.hpp>
 
+#include "core/base/text.hpp"
+#include "core/base/time_text.hpp"
+#include "core/rules/plugins.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/json_text.hpp"
 #include "daemon/drivers/config_view.hpp"
@@ -65,22 +72,23 @@ const char* word(ProbeState state) {
   return "unknown";
 }
 
-Json summary(const DriverState& state, const drivers::Plugin& plugin) {
+// `plugin` is null if it was refused.
+Json summary(const DriverState& state, const drivers::Plugin* plugin) {
   Json json = Json::object();
   json["name"] = state.name;
   json["id"] = state.id;
   json["version"] = state.version;
-  json["path"] = plugin.config().path;
+  json["path"] = state.path;
   json["interfaces"] = state.interfaces;
   json["isolation"] = state.isolation == drivers::Isolation::process ? "process" : "in-process";
   json["pid"] = state.run.pid == 0 ? Json() : Json(state.run.pid);
-  json["state"] = word(state.run.state);
-  json["reason"] = state.run.reason;
+  json["state"] = state.refused ? "refused" : word(state.run.state);
+  json["reason"] = state.refused ? state.refused->message : state.run.reason;
   json["probe"] = Json({{"state", word(state.probe)}, {"reason", state.reason}});
   json["restarts"] = state.run.restarts;
   json["recent_losses"] = state.run.recent_losses;
   json["breaker"] = state.unhealthy() ? "open" : "closed";
-  json["log_level"] = drivers::log_level_word(plugin.log_level());
+  json["log_level"] = plugin ? drivers::log_level_word(plugin->log_level()) : "";
   return json;
 }
 
@@ -119,11 +127,8 @@ Json document(const std::string& text) {
 }
 
 Result<Json> described(Context& context, std::string_view name) {
-  for (const DriverState& state : context.drivers.states()) {
-    if (state.name != name) continue;
-    SKEP_TRY_ASSIGN(const drivers::Plugin* plugin, context.drivers.plugin(name));
-    return summary(state, *plugin);
-  }
+  if (const std::optional<DriverState> state = context.drivers.state(name))
+    return summary(*state, context.drivers.plugin(name).value_or(nullptr));
   return fail(ErrorKind::not_found,
               "No such plugin: " + std::string(name) + "; see `skep plugin ls`");
 }
@@ -146,10 +151,64 @@ Answer list_plugins(Context& context, const Request&, Exchange&) {
   co_return Response::json(json_text(answer));
 }
 
+// Groups the nodes' reports. A plugin that a node doesn't run has the health "failed" or "declined" there.
+Json cluster_drivers(const store::View& view) {
+  constexpr size_t kNamesMax = 3;
+  constexpr const char* kSources[] = {"shipped", "skepd.toml", "cluster"};
+  constexpr const char* kHealths[] = {"ready", "not ready", "failing"};
+  std::map<std::string, std::set<std::string>> groups;  // the nodes' names, by a row's JSON
+  size_t nodes = 0;
+  view.each_node([&](const store::Row<model::Node>& node) {
+    if (node->has_left()) return;
+    ++nodes;
+    const auto add = [&](const model::DriverReport& driver, const char* health,
+                         const std::string& reason) {
+      const Json row = {{"Name", driver.name},
+                        {"Version", driver.version},
+                        {"Kind", model::kDriverKindNames[static_cast<size_t>(driver.kind)]},
+                        {"Source", kSources[static_cast<size_t>(driver.source)]},
+                        {"Health", node->is_down() ? "node is down" : health},
+                        {"Reason", node->is_down() ? "" : reason},
+                        {"InUse", driver.in_use && driver.kind == model::DriverKind::balancer}};
+      groups[json_text(row)].insert(node->description.hostname);
+    };
+    for (const model::DriverReport& driver : node->description.drivers)
+      add(driver, kHealths[static_cast<size_t>(driver.health)], driver.reason);
+    for (const model::PluginOutcome& one : node->description.plugin_outcomes) {
+      using State = model::PluginOutcome::State;
+      if (one.state != State::loaded)
+        add({.name = one.name, .source = model::DriverReport::Source::cluster},
+            one.state == State::failed ? "failed" : "declined", one.reason);
+    }
+  });
+  Json rows = Json::array();
+  for (const auto& [text, names] : groups) {
+    Json& row = rows.emplace_back(parse_json<Json>(text));
+    row["Count"] = names.size();
+    row["Nodes"] = std::vector(
+        names.begin(), std::next(names.begin(), std::min<ptrdiff_t>(std::ssize(names), kNamesMax)));
+    row["IsOnAll"] = names.size() == nodes;
+  }
+  return rows;
+}
+
+Answer list_cluster_drivers(Context& context, const Request&, Exchange&) {
+  LargeRead read = co_await LargeRead::begin(context);
+  SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
+  std::string text;
+  const auto print = [&] {
+    text = json_text(cluster_drivers(*store));
+    return Status();
+  };
+  SKEP_CO_TRY(co_await read.run(print));
+  co_return Response::json(std::move(text));
+}
+
 Answer inspect_plugin(Context& context, const Request& request, Exchange&) {
   const std::string name = request.parameter("name");
   SKEP_CO_TRY_ASSIGN(Json json, described(context, name));
-  SKEP_CO_TRY_ASSIGN(const drivers::Plugin* plugin, context.drivers.plugin(name));
+  const drivers::Plugin* plugin = context.drivers.plugin(name).value_or(nullptr);
+  if (!plugin) co_return Response::json(json_text(json));
   const drivers::DriverFacts facts = plugin->facts();
   json["config_schema"] = document(facts.config_schema);
   json["options_schema"] = document(facts.options_schema);
@@ -161,15 +220,30 @@ Answer inspect_plugin(Context& context, const Request& request, Exchange&) {
 
 Answer reload(Context& context, const Request& request, Exchange&) {
   const std::string name = request.parameter("name");
-  SKEP_CO_TRY(described(context, name));
   SKEP_CO_TRY(co_await context.drivers.reload(name));
   SKEP_CO_TRY_ASSIGN(const Json json, described(context, name));
   co_return Response::json(json_text(json));
 }
 
-Answer reload_balancers(Context& context, const Request& request, Exchange& exchange) {
-  SKEP_CO_TRY(co_await context.drivers.reload_balancers());
+Answer reload_all(Context& context, const Request& request, Exchange& exchange) {
+  SKEP_CO_TRY(co_await context.drivers.reload_all());
   co_return co_await list_plugins(context, request, exchange);
+}
+
+Answer list_lines(Context& context, const Request& request, Exchange&) {
+  const std::string name = request.parameter("name");
+  const drivers::LogHistory* history = context.drivers.history(name);
+  if (!history)
+    co_return fail(ErrorKind::not_found, "No such plugin: " + name + "; see `skep plugin ls`");
+  Json lines = Json::array();
+  for (const auto& line :
+       history->after(model::parse_number<uint64_t>(request.query_value("after")).value_or(0))) {
+    lines.push_back(Json({{"number", line.number},
+                          {"time", model::time_text_nine(line.time)},
+                          {"level", drivers::log_level_word(line.level)},
+                          {"text", line.text}}));
+  }
+  co_return Response::json(json_text(lines));
 }
 
 Answer set_log_level(Context& context, const Request& request, Exchange&) {
@@ -190,9 +264,11 @@ Answer set_log_level(Context& context, const Request& request, Exchange&) {
 }  // namespace
 
 const Routes kPluginRoutes = {
+    {"GET", "/skep/v1/drivers", &list_cluster_drivers, Role::read, Fresh::preferred},
     {"GET", "/skep/v1/plugins", &list_plugins, Role::read},
-    {"POST", "/skep/v1/plugins/reload", &reload_balancers, Role::admin},
+    {"POST", "/skep/v1/plugins/reload", &reload_all, Role::admin},
     {"GET", "/skep/v1/plugins/{name}", &inspect_plugin, Role::admin},
+    {"GET", "/skep/v1/plugins/{name}/logs", &list_lines, Role::admin},
     {"POST", "/skep/v1/plugins/{name}/reload", &reload, Role::admin},
     {"POST", "/skep/v1/plugins/{name}/log-level", &set_log_level, Role::admin}};
 

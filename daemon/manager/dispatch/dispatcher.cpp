@@ -130,10 +130,19 @@ namespace {
 
 constexpr size_t kTunnelOrdersMax = 512;  // unsent, for one node; they fit into one item
 
-bool changes_trust(const store::Replaced<model::Cluster>& change) {
-  if (!change.before || !change.after) return false;
-  return change.before->ca_certificate_pem != change.after->ca_certificate_pem ||
-         change.before->root_rotation != change.after->root_rotation;
+// Whether the change concerns every node. A plugin's rollout that moves on concerns only the next one.
+bool changes_sessions(const store::Replaced<model::Cluster>& change) {
+  const auto& [before, after] = change;
+  if (!before || !after) return false;
+  const auto has_same_orders = [](const model::InstalledPlugin& a,
+                                  const model::InstalledPlugin& b) {
+    return a.current.revision == b.current.revision && a.next.revision == b.next.revision &&
+           a.failure == b.failure;
+  };
+  return before->ca_certificate_pem != after->ca_certificate_pem ||
+         before->root_rotation != after->root_rotation ||
+         before->spec.metrics_port != after->spec.metrics_port ||
+         !std::ranges::equal(before->plugins, after->plugins, has_same_orders);
 }
 
 std::set<std::string> image_keys_of_services(const store::View& view) {
@@ -179,6 +188,16 @@ Result<model::NodeDescription> read_description(proto::NodeDescription sent) {
       escape(segment.mutable_key());
       escape(segment.mutable_value());
     }
+  }
+  escape(sent.mutable_start_error());
+  for (proto::DriverReport& driver : *sent.mutable_drivers()) {
+    for (std::string* text :
+         {driver.mutable_name(), driver.mutable_version(), driver.mutable_reason()})
+      escape(text);
+  }
+  for (proto::PluginOutcome& outcome : *sent.mutable_plugin_outcomes()) {
+    escape(outcome.mutable_name());
+    escape(outcome.mutable_reason());
   }
   const size_t bytes = sent.ByteSizeLong();
   if (bytes <= kDescriptionBytesMax) return codec::decode(sent);
@@ -556,10 +575,13 @@ void Dispatcher::on_applied(const store::Applied& applied) {
     if (queue_.leading()) log(change);
     if (std::holds_alternative<store::Replaced<model::Service>>(change)) image_keys_.reset();
     if (const auto* cluster = std::get_if<store::Replaced<model::Cluster>>(&change)) {
-      const auto& [before, after] = *cluster;
-      if (changes_trust(*cluster) ||
-          (before && after && before->spec.metrics_port != after->spec.metrics_port))
-        tell_all(&Session::node_changed);
+      const store::Row<model::Cluster>& after = cluster->after;
+      if (changes_sessions(*cluster)) tell_all(&Session::node_changed);
+      if (!after) continue;
+      for (const model::InstalledPlugin& plugin : after->plugins) {
+        const auto session = plugin.next ? find_session(plugin.turn) : nullptr;
+        if (session) session->node_changed();
+      }
     }
     if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
       on_node_changed(*node);

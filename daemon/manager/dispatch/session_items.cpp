@@ -5,9 +5,11 @@
 
 #include <algorithm>
 
+#include "core/base/text.hpp"
 #include "core/identity/rotation.hpp"
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
+#include "core/rules/plugins.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/manager/dispatch/failure_detector.hpp"
 #include "daemon/transport/node_rpc.pb.h"
@@ -19,6 +21,15 @@ namespace {
 // over kRenewalSpread times the number of connected nodes, but at most kRenewalSpreadMax.
 constexpr std::chrono::milliseconds kRenewalSpread{10};
 constexpr std::chrono::milliseconds kRenewalSpreadMax{120'000};
+
+// Adds the node's orders for the installed plugins, if they have changed since this session last got them.
+void add_plugins(rpc::SessionItem* item, Session& session, const model::Cluster& cluster) {
+  rpc::PluginOrders* message = item->mutable_plugins();
+  for (const model::PluginOrder& order : model::plugin_orders(cluster, session.node))
+    codec::encode(order, message->add_orders());
+  const uint64_t hash = model::fnv1a(message->SerializeAsString());
+  if (std::exchange(session.sent_plugins, hash) == hash) item->clear_plugins();
+}
 
 }  // namespace
 
@@ -45,8 +56,10 @@ std::string SessionItems::next(Session& session, size_t session_count) {
   }
   if (std::exchange(session.managers_dirty, false)) add_managers(&item, session.node);
   add_trust(&item, session, session_count);
-  if (const store::Row<model::Cluster> cluster = queue_.store().cluster())
+  if (const store::Row<model::Cluster> cluster = queue_.store().cluster()) {
     item.set_metrics_port(static_cast<uint32_t>(cluster->spec.metrics_port.value_or(0)));
+    add_plugins(&item, session, *cluster);
+  }
   return item.SerializeAsString();
 }
 

@@ -59,8 +59,9 @@ struct Session {
   bool row_dirty = false;
   std::string sent_roots;  // the trusted roots and wanted issuer last sent to the node
   std::string told_wanted;
-  bool managers_dirty = true;        // the node's manager list is out of date
-  std::optional<std::string> ended;  // the reason, once the session has ended
+  std::optional<uint64_t> sent_plugins;  // a hash of the orders last sent to the node
+  bool managers_dirty = true;            // the node's manager list is out of date
+  std::optional<std::string> ended;      // the reason, once the session has ended
   async::Signal row_signal;
   async::Signal task_signal;
   std::weak_ptr<int> row_stream;           // expires when the node no longer reads its row's stream

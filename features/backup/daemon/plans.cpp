@@ -1,10 +1,12 @@
 // Serves the plans of the pure rules, off the event loop, and makes the writes of a restore.
 //
 // A restore asks twice. The first answer has the targets. The job fills them, posts the images'
-// blobs, and repeats the request with those targets and the ones that have failed.
+// blobs, and repeats the request with those targets and the ones that have failed. If the plan has
+// prerequisites, a request before these meets them.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/rules/image_reference.hpp"
 #include "core/store/state_codec.hpp"
+#include "daemon/base/async/sleep.hpp"
 #include "daemon/base/random_ids.hpp"
 #include "daemon/storage/archive.hpp"
 #include "features/backup/daemon/api.hpp"
@@ -36,6 +38,7 @@ struct Merge {
   RestorePlan plan;
   bool makes_writes = false;
   std::vector<manager::Write> writes{};
+  bool prepares = false;
 };
 
 Result<Merge> plan_merge(std::string_view body, const store::View& view, model::WallTime now) {
@@ -53,7 +56,7 @@ Result<Merge> plan_merge(std::string_view body, const store::View& view, model::
   base::RandomIds ids;
   SKEP_TRY_ASSIGN(RestorePlan plan,
                   plan_restore({saved, asked.manifest, view, asked.wish, now}, ids));
-  if (!asked.filled) return Merge{std::move(plan)};
+  if (!asked.filled) return Merge{.plan = std::move(plan), .prepares = asked.prepares};
   const auto is_same = [](const Target& a, const Target& b) {
     return a.entry == b.entry && a.name == b.name && a.node == b.node;
   };
@@ -61,6 +64,19 @@ Result<Merge> plan_merge(std::string_view body, const store::View& view, model::
     return fail(ErrorKind::conflict, "the nodes have changed meanwhile; repeat the command");
   std::vector<manager::Write> writes = first_writes(plan, *view.cluster());
   return Merge{std::move(plan), /*makes_writes=*/true, std::move(writes)};
+}
+
+asio::awaitable<Status> meet(api::Context& context, model::RestorePrerequisite step) {
+  constexpr std::chrono::milliseconds kPollPause{200};
+  if (step.image) SKEP_CO_TRY(co_await context.control.push_image(*step.image, std::nullopt));
+  SKEP_CO_TRY(co_await context.control.write(step.request));
+  SKEP_CO_TRY(co_await context.control.fresh());
+  for (;;) {
+    SKEP_CO_TRY_ASSIGN(const store::View* view, api::need_store(context));
+    SKEP_CO_TRY_ASSIGN(const bool is_met, step.is_met(*view));
+    if (is_met) co_return Status();
+    co_await async::sleep_for(kPollPause);
+  }
 }
 
 // Makes the writes, and takes the images and stacks that fail out of the plan.
@@ -117,11 +133,21 @@ api::Answer post_merge(api::Context& context, const api::Request& request,
     return {};
   };
   SKEP_CO_TRY(co_await read.run(plan));
+  if (merge.prepares) {
+    merge.plan.left_out.clear();
+    for (const model::RestorePrerequisite& step : merge.plan.prerequisites) {
+      const Status met = co_await api::while_connected(exchange, meet(context, step));
+      if (!met && met.error().kind == ErrorKind::cancelled) co_return fail(met.error());
+      if (!met) merge.plan.leave_out(step.title + ": " + met.error().message);
+    }
+  }
   if (merge.makes_writes) SKEP_CO_TRY(co_await make_writes(context, exchange, merge));
   MergeAnswer answer{
       .targets = merge.plan.targets, .notes = merge.plan.notes, .left_out = merge.plan.left_out};
   for (const model::StoredImage& one : merge.plan.images)
     answer.images.push_back({model::familiar_image_name(one.name), one.digest});
+  for (const model::RestorePrerequisite& one : merge.plan.prerequisites)
+    answer.prerequisites.push_back({one.title, one.image ? one.image->digest : ""});
   for (const model::StackChange& stack : merge.plan.stacks) {
     for (const model::ServiceSpec& spec : stack.services) answer.services.push_back(spec.name);
   }

@@ -104,6 +104,7 @@ class RestoreRun {
     tell("Using backup " + backup_.id + " of " + second_text(merge_.manifest.time) + ".");
     tell_of_old_copies();
     for (const std::string& note : plan_.notes) tell("Note: " + note + ".");
+    SKEP_TRY(meet_prerequisites());
     SKEP_TRY_ASSIGN(const std::vector<RestoreMark> marks, read_marks());
     for (const RestoreMark& one : marks) {
       if (one.options == options_to_repeat())
@@ -175,6 +176,24 @@ class RestoreRun {
     return fail(plan.error());
   }
 
+  // One that fails costs only the volumes and services that need it.
+  Status meet_prerequisites() {
+    if (plan_.prerequisites.empty()) return {};
+    for (const RestoredImage& one : plan_.prerequisites) {
+      tell((request_.dry_run ? "Would install " : "Installing ") + one.name +
+           (one.digest.empty() ? "." : ", which runs as root on every node (" + one.digest + ")."));
+    }
+    if (request_.dry_run) return {};
+    SKEP_TRY(upload_blobs(plan_.prerequisites));
+    tell_progress("Waiting for each node in turn");
+    merge_.prepares = true;
+    SKEP_TRY_ASSIGN(const MergeAnswer met, merge());
+    merge_.prepares = false;
+    std::ranges::copy(met.left_out, std::back_inserter(report_.left_out));
+    SKEP_TRY_ASSIGN(plan_, merge());
+    return {};
+  }
+
   void tell_of_old_copies() const {
     for (const Target& target : plan_.targets) {
       const Copy& copy = copy_of(target);
@@ -231,6 +250,10 @@ class RestoreRun {
     // mounted, which the API reports as 503.
     if (!free && target.overlaps && !site->exists() && free.error().kind == ErrorKind::unavailable)
       free = {};
+    // A dry run hasn't installed the drivers that the real one would.
+    if (!free && request_.dry_run && !plan_.prerequisites.empty() &&
+        free.error().kind == ErrorKind::not_found)
+      free = {};
     if (free) refills_.push_back(refill);
     // The conflict is about existing data if the permission to replace that resolves it.
     if (!free && !replaces && free.error().kind == ErrorKind::conflict) {
@@ -283,12 +306,13 @@ class RestoreRun {
     return {};
   }
 
-  // Gives this manager the blobs that it lacks for the plan's images. One that fails is missed later.
-  Status upload_blobs() const {
+  // Gives this manager the blobs that it lacks for `images`. One that fails is missed later.
+  Status upload_blobs(const std::vector<RestoredImage>& images) const {
     SKEP_TRY_ASSIGN(const Json stored, work_.daemon.get("/skep/v1/blobs"));
     std::set<std::string> present;
     for (const Json& digest : stored) present.insert(cli::text_at(digest, ""));
-    for (const RestoredImage& image : plan_.images) {
+    for (const RestoredImage& image : images) {
+      if (image.digest.empty()) continue;
       const std::string folder = model::replace_all(image.digest, "sha256:", "/images/");
       SKEP_TRY_ASSIGN(const std::string files,
                       work_.restic.run({"ls", "--no-lock", backup_.snapshot, folder}));
@@ -401,7 +425,7 @@ class RestoreRun {
       restored_.insert(one.target.name);
       std::ranges::copy(one.target.services, std::back_inserter(report_.starting));
     }
-    SKEP_TRY(upload_blobs());
+    SKEP_TRY(upload_blobs(plan_.images));
     tell_progress("Creating the services");
     merge_.filled = plan_.targets;
     SKEP_TRY_ASSIGN(plan_, merge());

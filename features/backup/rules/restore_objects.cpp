@@ -59,13 +59,22 @@ void RestoreObjects::add_settings() {
                  " must be added again");
     }
   }
-  const model::RestoreContext context{restore_.saved, restore_.view, restore_.now,
-                                      std::bind_front(&RestorePlan::note, &plan_),
-                                      std::bind_front(&RestoreObjects::rewrite_constraint, this)};
   for (const model::FeatureRules* feature : model::feature_rules()) {
     if (feature->restore)
-      std::ranges::move(feature->restore(context), std::back_inserter(plan_.features));
+      std::ranges::move(feature->restore(context()), std::back_inserter(plan_.features));
   }
+}
+
+void RestoreObjects::add_prerequisites() {
+  for (const model::FeatureRules* feature : model::feature_rules()) {
+    if (feature->restore_first)
+      std::ranges::move(feature->restore_first(context()), std::back_inserter(plan_.prerequisites));
+  }
+}
+
+model::RestoreContext RestoreObjects::context() {
+  return {restore_.saved, restore_.view, restore_.now, std::bind_front(&RestorePlan::note, &plan_),
+          std::bind_front(&RestoreObjects::rewrite_constraint, this)};
 }
 
 void RestoreObjects::rewrite_constraint(const std::string& service, std::string& text) {

@@ -17,6 +17,8 @@ class RestoreObjects {
   bool is_wanted(const std::string& name, const model::Labels& labels) const;
   // Adds the cluster's settings, the nodes' labels, the users and the features' state.
   void add_settings();
+  // Adds what the features need before any volume is filled.
+  void add_prerequisites();
   // The spec with which `service` is restored. Its constraints name the substitutes.
   model::ServiceSpec spec_for(const model::Service& service);
   // Whether `node`, with the labels that the plan gives it, meets the constraints of `spec`.
@@ -27,6 +29,7 @@ class RestoreObjects {
   void finish(model::IdSource& ids);
 
  private:
+  model::RestoreContext context();
   void rewrite_constraint(const std::string& service, std::string& text);
   template <class Object>
   void add_missing(std::vector<decltype(Object::spec)>& specs);

@@ -19,6 +19,8 @@ namespace skep::backup {
 
 // The changes of a restore, in the order in which they must be made.
 struct RestorePlan {
+  std::vector<model::RestorePrerequisite>
+      prerequisites;            // the caller plans again once they are met
   std::vector<Target> targets;  // a folder comes before those inside it
   std::vector<model::StoredImage> images;
   std::optional<model::ClusterSpec> settings;

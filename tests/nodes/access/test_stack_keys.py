@@ -48,6 +48,8 @@ PUT:/volumes/{name} POST:/skep/v1/volumes/{name}/release POST:/skep/v1/volumes/{
 DELETE:/skep/v1/volumes/{name}/snapshots/{snapshot} POST:/volumes/create POST:/volumes/prune DELETE:/volumes/{name...}
 POST:/skep/v1/snapshot/save POST:/skep/v1/snapshot/restore GET:/skep/v1/plugins POST:/skep/v1/plugins/reload
 GET:/skep/v1/plugins/{name} POST:/skep/v1/plugins/{name}/reload POST:/skep/v1/plugins/{name}/log-level GET:/plugins
+GET:/skep/v1/drivers GET:/skep/v1/plugins/{name}/logs GET:/skep/v1/installed-plugins/{name} PUT:/skep/v1/installed-plugins/{name}
+DELETE:/skep/v1/installed-plugins/{name} POST:/skep/v1/installed-plugins/{name}/resume POST:/skep/v1/installed-plugins/{name}/rollback
 GET:/plugins/{name...}/json GET:/skep/v1/users POST:/skep/v1/users/{name} POST:/skep/v1/users/{name}/grant
 POST:/skep/v1/users/{name}/revoke DELETE:/skep/v1/users/{name} POST:/containers/create POST:/containers/prune
 POST:/containers/{id}/start POST:/containers/{id}/restart POST:/containers/{id}/stop POST:/containers/{id}/kill

@@ -1,6 +1,6 @@
 """Switches two nodes from lb-ebpf to lb-ipvs and back, one at a time, under load on a published port and a virtual IP.
 
-This covers all four pairs of balancers. No connect may fail. A connection that is open during a swap may break, and
+That is done through skepd.toml, which covers all four pairs of balancers, and then with `skep plugin balancer`. No connect may fail. A connection that is open during a swap may break, and
 is counted separately. Each node has one replica, which is also a client of the virtual IP.
 
 SPDX-License-Identifier: Apache-2.0
@@ -53,6 +53,17 @@ def swap(how, node, balancers, loads):
     return begun, ended
 
 
+def swap_all(name, loads):
+    """Returns the times at which the swap began and ended, once for each node."""
+    begun = time.monotonic()
+    assert node1.skep("plugin balancer --monitor 1s", name).endswith(f"2 nodes run the balancer lb-{name}."), "the command"
+    ended = time.monotonic()
+    print(f"both nodes went to {name} by one command in {ended - begun:.1f} s")
+    assert in_kernel(1) == in_kernel(2) == {name}, "the kernels"
+    loads[0].wait_for(20)
+    return [(begun, ended)] * 2
+
+
 def main():
     node1.skep("swarm update --dispatcher-heartbeat 20s")  # a slow restart must not move a replica
     node1.skep("network create -d overlay front")
@@ -73,6 +84,9 @@ def main():
             stack.enter_context(load)
         swaps = [swap(by_reload, 1, ["ipvs", "ebpf"], loads), swap(by_restart, 2, ["ipvs"], loads),
                  swap(by_reload, 1, ["ebpf", "ipvs"], loads), swap(by_reload, 2, ["ebpf"], loads)]
+        for node in (1, 2):
+            Node(node).reconfigure("balancers", [])
+        swaps += swap_all("ipvs", loads) + swap_all("ebpf", loads)
 
     def was_open_during_a_swap(failure):
         return failure.connected and any(begun - 1 <= failure.begun <= ended for begun, ended in swaps)

@@ -206,7 +206,7 @@ def test_a_kill_disturbs_no_container_and_drift_is_repaired_afterwards(victim):
 @with_containers
 def test_the_networks_return_after_a_power_cut():
     node2.restart("crash")
-    load_drivers(node2)  # the reboot has reset skepd.toml, and so removed our drivers
+    wait_for_drivers(node2, {"lan", "mesh"})
     eventually(lambda: node2.docker("start one two"))
     everything_talks()
 

@@ -210,18 +210,19 @@ def test_while_containerd_is_down_a_new_task_waits_and_says_why(web):
 def test_skepd_does_not_start_with_a_bad_configuration(tmp_path):
     config, library = tmp_path / "skepd.toml", tmp_path / "driver.so"
 
-    def refuses(text, message):
+    def refuses(text, message, *options):
         config.write_text(f'data_dir = "{tmp_path}/data"\nrun_dir = "{tmp_path}/run"\n{text}\n')
-        run(f"{SKEP}d", "--config", config, fails=message)
+        run(f"{SKEP}d", "--config", config, *options, fails=message)
 
     refuses('colour = "red"', "unknown key 'colour'")
-    refuses('[plugins.gone]\npath = "/nonexistent/gone.so"', "/nonexistent/gone.so")
+    refuses('[plugins.runtime-containerd]\npath = "/nonexistent/gone.so"', "no runtime driver.*/nonexistent/gone.so")
+    refuses('[plugins.gone]\npath = "/nonexistent/gone.so"', "/nonexistent/gone.so", "--check")
     refuses("this is not toml", f"{config}:3")
     # A library that is no driver, and a driver for another ABI, are rejected by their notes, before any code runs.
     for macros, message in (([], "odd.*note"), (['-DFAKE_ABI="9.0"', '-DFAKE_HOST="0"', '-DFAKE_ID="odd"'], "odd.*ABI")):
         run(os.environ.get("CC", "gcc"), "-shared", "-fPIC", f"-I{TREE}/sdk/include", "-DFAKE_MUST_NOT_LOAD", *macros,
             "-o", library, TREE / "tests/support/fakes/plugins/identity.c")
-        refuses(f'[plugins.odd]\npath = "{library}"', message)
+        refuses(f'[plugins.odd]\npath = "{library}"', message, "--check")
     assert not (tmp_path / "data/raft.db").exists() and not (tmp_path / "run/skep.sock").exists()
 
 

@@ -31,6 +31,9 @@ class FakeVolumes final : public agent::Volumes {
   asio::awaitable<Result<agent::Volume>> create(agent::VolumeSpec wish) override;
   asio::awaitable<Status> remove(std::string name, bool force) override;
   asio::awaitable<Result<int64_t>> usage(std::string name) override;
+  asio::awaitable<Result<agent::VolumeDetails>> details(std::string) override {
+    co_return agent::VolumeDetails();
+  }
   std::vector<std::string> drivers() const override { return {"local"}; }
 
   // Called just before a volume is measured or removed.

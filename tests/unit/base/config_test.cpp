@@ -82,8 +82,15 @@ TEST_CASE("the marks for removing images must be in order") {
   CHECK(parsed.value().disk_limits.full_below_bytes == int64_t{2} << 30);
 }
 
-TEST_CASE("a plugin without a path is refused") {
-  CHECK_THAT(config_error("[plugins.x]\n"), Catch::Contains("'plugins.x.path' is missing"));
+TEST_CASE("a section without a path is about an installed plugin, so it can't pin a file") {
+  const auto config =
+      base::parse_config("plugins = {x.debug = true, y.enabled = false}", "").value();
+  CHECK(config.plugins.size() == base::default_config().plugins.size());
+  CHECK(config.cluster_plugin_sections.at("x")->debug);
+  CHECK_FALSE(config.cluster_plugin_sections.at("y").has_value());
+  CHECK_THAT(config_error("plugins.x.sha256 = 'ab'"),
+             Catch::Contains("'plugins.x.path' is missing"));
+  CHECK_THAT(config_error("[plugins.volume-rbd]"), Catch::Contains("path' is missing"));
 }
 
 // The name is used for a folder and in API paths.
@@ -148,8 +155,7 @@ TEST_CASE("the shipped balancers need no section, and are loaded even when they 
 TEST_CASE("a bad list of balancers is refused with its line") {
   CHECK(config_error("balancers = 'a'") == "skepd.toml:1: 'balancers' must be a list of strings");
   CHECK(config_error("balancers = [1]") == "skepd.toml:1: 'balancers' must be a list of strings");
-  CHECK(config_error("balancers = []") ==
-        "skepd.toml:1: 'balancers' must name at least one balancer");
+  CHECK_FALSE(base::parse_config("balancers = []", "").value().names_balancers);
   CHECK(
       config_error("balancers = ['z']").starts_with("skepd.toml:1: 'balancers' names 'z', which"));
 }
@@ -168,7 +174,6 @@ TEST_CASE("a default driver is changed or turned off by one line") {
   CHECK(config.plugins.at("lb-ipvs").debug);
   CHECK(config.balancers == std::vector<std::string>{"lb-ipvs"});
   CHECK_FALSE(config.network_drivers.contains("macvlan"));
-  CHECK_THAT(config_error("plugins.misspelt.enabled = false"), Catch::Contains("is missing"));
 }
 
 // Regression: any section dropped all default drivers.

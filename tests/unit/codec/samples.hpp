@@ -12,6 +12,18 @@ inline const model::NetworkAddress kAddress{{{15, 16}}, {{0x0a000105}, 24}};
 inline const model::PortConfig kPort{
     "dns", model::PortProtocol::udp, 53, 5353, model::PublishMode::host, {0x7f000001}, 443, "key"};
 
+inline model::User user() {
+  model::User u{"alice", model::Role::deploy, "digest", {98}};
+  u.scope = {{"shop"}, {"port:80"}};
+  u.address = "cluster.test";
+  return u;
+}
+
+inline model::InstalledPlugin installed_plugin() {
+  const model::PluginRelease one{1, "1.0", "sha256:a", "{}", model::Nanoseconds(2)};
+  return {"disk", model::DriverKind::volume, one, one, one, {{1, 2}}, {3}, "no", {{{4, 5}}}};
+}
+
 inline model::Cluster cluster() {
   model::Cluster c;
   c.id = {{1, 2}};
@@ -43,9 +55,7 @@ inline model::Cluster cluster() {
   c.last_vxlan_id = 4100;
   c.last_published_port = 30002;
   c.root_rotation = model::RootRotation{"root", "its key", "crossed", {"name", "spki"}, "w2", "m2"};
-  c.users = {{"alice", model::Role::deploy, "digest", {98}}};
-  c.users[0].scope = {{"shop"}, {"port:80"}};
-  c.users[0].address = "cluster.test";
+  c.users = {user()};
   c.user_root_pem = "users' root";
   c.user_root_key_pem = "users' key";
   c.https = {"https://ca.test",
@@ -78,6 +88,7 @@ inline model::Cluster cluster() {
   const model::Receiver receiver{
       "mail", model::Receiver::Format::mail, "smtp://a", "a@b", {"c@d"}, 1, "no"};
   c.notifications = {2, {receiver}, model::Nanoseconds(3), {incident}, {{4, incident, {6}}}, 4};
+  c.plugins = {installed_plugin()};
   c.unlock_key = "SWMKEY-1-k";
   c.feature_level = model::kNewestFeatureLevel;
   return c;
@@ -99,6 +110,12 @@ inline model::Node node() {
   n.description.boot_id = 7;
   n.description.disk_is_dead = true;
   n.description.shared_drivers = {"rclone"};
+  n.description.drivers = {{"disk", "1.0", model::DriverKind::volume,
+                            model::DriverReport::Source::cluster,
+                            model::DriverReport::Health::failing, "it died", true, true}};
+  n.description.plugin_outcomes = {{"disk", 1, model::PluginOutcome::State::declined, "disabled"}};
+  n.description.start_error = "bad_hash";
+  n.description.has_frozen_rules = true;
   n.description.shutting_down = true;
   n.description.feature_level = model::FeatureLevel{7};
   n.description.routes = {{{0xc0a80100}, 24}};
@@ -243,7 +260,8 @@ inline model::Service service() {
                               3,
                               5,
                               1,
-                              "paused"};
+                              "paused",
+                              "node2"};
   const model::DependencyWait wait{{"db", model::Dependency::Condition::healthy},
                                    model::DependencyWait::Reason::failed};
   const model::JobStatus job{4,    {5}, true,     model::ScheduleState{{6}, {7}, {8}, {9}},
@@ -287,7 +305,7 @@ inline model::Task task() {
   t.status.unwritten_folders = {"web_conf"};
   t.status.reloaded_version = 2;
   t.status.conditions.set(
-      {model::ConditionKind::unhealthy, "sick", {true, true, true, true}, {80, 81}});
+      {model::ConditionKind::unhealthy, "sick", {true, true, true, true, true}, {80, 81}});
   t.status.nonlocal_volumes = {"share"};
   t.status.anonymous_volumes = {"web.1.anon-data-1a2b3c4d"};
   t.status.health_checked = true;

@@ -275,9 +275,10 @@ TEST_CASE_METHOD(Fixture, "a reload swaps the balancer, or keeps it and reports 
     list = Names{"unready"};
     CHECK(reload().starts_with("nothing was changed: no balancer is ready; unready: no kernel"));
   }
-  SECTION("a plugin isn't loaded") {
+  SECTION("a plugin that isn't loaded is passed over") {
     list = Names{"c", "b"};
-    CHECK(reload().ends_with("needs a restart of skepd"));
+    CHECK(reload().empty());
+    wanted = {"b"};
   }
   SECTION("the new one doesn't come up") {
     outcome = skep::fail(ErrorKind::unavailable, "no memory");
@@ -449,7 +450,7 @@ TEST_CASE_METHOD(Fixture, "an unready driver is probed again soon, then with bac
 TEST_CASE_METHOD(Fixture, "a key removed before a reload reverts to its default") {
   PluginConfig fresh;
   DriverSetOptions options;
-  options.fresh_config = [&](const std::string&) { return fresh; };
+  options.fresh_configs = [&] { return std::vector{fresh}; };
   const auto reload = [&] { return run(loop, set->reload("p")); };
 
   SECTION("in the daemon's process, where another mode is a conflict") {

@@ -5,8 +5,10 @@
 
 #include <algorithm>
 
+#include "core/base/text.hpp"
 #include "daemon/base/folders.hpp"
 #include "daemon/base/log.hpp"
+#include "daemon/drivers/plugin.hpp"
 #include "sdk/os/files.hpp"
 
 namespace skep::agent {
@@ -19,11 +21,33 @@ Balancers::Balancers(asio::any_io_executor loop,
     : directory_(std::move(directory)), plan_(std::move(plan)), locks_(std::move(loop)) {
   for (const auto& [name, driver] : loaded) members_.push_back({name, driver});
   std::error_code missing;
-  for (const auto& file : std::filesystem::directory_iterator(directory_, missing)) {
-    const std::string name = file.path().filename();
-    if (loaded.contains(name)) continue;
-    base::log_warning("agent", "balancer " + name +
-                                   " can't be released without its section [plugins." + name + "]");
+  for (const auto& file : std::filesystem::directory_iterator(directory_, missing))
+    marked_.insert(file.path().filename());
+}
+
+bool Balancers::add(const std::string& name, BalancerDriver* driver) {
+  const auto removed = std::ranges::find(members_, name, &Member::name);
+  (removed == members_.end() ? members_.emplace_back() : *removed) = {name, driver};
+  return has_rules(name);
+}
+
+bool Balancers::has_leftovers() const {
+  return std::ranges::any_of(
+      members_, [this](const Member& one) { return !one.in_force && has_rules(one.name); });
+}
+
+void Balancers::describe(model::NodeDescription& node) const {
+  for (const std::string& name : marked_) {
+    const auto member = std::ranges::find(members_, name, &Member::name);
+    if (member != members_.end()) {
+      const drivers::Plugin* plugin = member->driver->plugin();
+      if (!plugin || plugin->report().state != drivers::RunState::unhealthy) continue;
+    }
+    node.has_frozen_rules = true;
+    model::append_item(node.error, "; ",
+                       "the rules of balancer " + name +
+                           " are frozen, so updates wait until that driver works, or the node is "
+                           "drained or rebooted");
   }
 }
 
@@ -38,9 +62,8 @@ asio::awaitable<void> Balancers::choose(BalancerDriver* driver) {
   SKEP_ASSERT(next != members_.end(), "the chosen balancer is one of those loaded");
   const async::NameLocks::Guard lock = co_await locks_.hold(next->name);
   for (Member& member : members_) {
-    std::error_code missing;
-    const bool left_over = std::filesystem::exists(directory_ / member.name, missing);
-    if (!member.in_force && (left_over || member.driver == driver)) co_await activate(member);
+    if (!member.in_force && (has_rules(member.name) || member.driver == driver))
+      co_await activate(member);
   }
   chosen_ = &*next;
 }
@@ -54,6 +77,7 @@ asio::awaitable<void> Balancers::activate(Member& member) {
     base::log_warning("agent", "can't create " + (directory_ / member.name).string());
   }
   member.in_force = true;
+  marked_.insert(member.name);
   const Status restored = co_await member.driver->restore_from(plan_);
   if (restored) co_return;
   base::log_warning(
@@ -89,6 +113,7 @@ asio::awaitable<Status> Balancers::retire(Member& member) {
   if (!swept && swept.error().kind != ErrorKind::unimplemented) co_return swept;
   member.driver->forget_source();
   member.in_force = false;
+  marked_.erase(member.name);
   std::error_code ignored;  // a leftover file causes a needless release
   std::filesystem::remove(directory_ / member.name, ignored);
   base::log_info("agent", "balancer " + member.name + " is released");

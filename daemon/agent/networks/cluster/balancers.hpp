@@ -9,9 +9,11 @@
 #pragma once
 
 #include <filesystem>
+#include <list>
 #include <map>
 #include <set>
 
+#include "core/model/node_description.hpp"
 #include "daemon/base/async/name_locks.hpp"
 #include "daemon/drivers/balancer_driver.hpp"
 
@@ -24,6 +26,15 @@ class Balancers final : public drivers::BalancerDriver {
   Balancers(boost::asio::any_io_executor loop, const std::map<std::string, BalancerDriver*>& loaded,
             std::filesystem::path directory, drivers::RestoreSource plan);
   ~Balancers() override;
+
+  // Adds a driver that was loaded later. Returns whether it has rules from before skepd started.
+  bool add(const std::string& name, BalancerDriver* driver);
+  // Whether the balancer may have rules in the kernel.
+  bool has_rules(const std::string& name) const { return marked_.contains(name); }
+  // Whether a loaded balancer has rules that only the next choose() takes charge of.
+  bool has_leftovers() const;
+  // Says in `node` if a balancer has rules, and is unhealthy or not loaded.
+  void describe(model::NodeDescription& node) const;
 
   // Switches to `driver`, one of the loaded load balancer drivers. The caller must then send all
   // networks, services and endpoints again, so that the new driver has them.
@@ -68,7 +79,8 @@ class Balancers final : public drivers::BalancerDriver {
   template <class T>
   Reply<T> call_all(std::function<Reply<T>(Member&)> call);
 
-  std::vector<Member> members_;  // never resized
+  std::list<Member> members_;     // only appended to
+  std::set<std::string> marked_;  // the names that have a marker file
   Member* chosen_ = nullptr;
   std::filesystem::path directory_;
   drivers::RestoreSource plan_;

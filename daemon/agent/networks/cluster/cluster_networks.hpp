@@ -50,6 +50,8 @@ class ClusterNetworks {
 
   // Sends all nodes to the overlay driver again, so that it rewrites its firewall. Doesn't wait.
   void resend_nodes();
+  // Sends the drivers all nodes, networks and endpoints again, in the background.
+  void resend();
 
   void take(const NetworkChanges& changes);
   // Loads the last known nodes, networks and services from disk, so that host-mode ports can open
@@ -111,7 +113,6 @@ class ClusterNetworks {
   drivers::RestorePlan overlay_plan();
   drivers::RestorePlan balancer_plan();
   void store_directory();
-  void resend();
   void wake_guard();
 
   async::CoroutineGroup& background_;

@@ -15,6 +15,7 @@ namespace skep::agent {
 DataPlane::DataPlane(asio::any_io_executor loop, NetworkDrivers drivers, AgentDb& db,
                      const AgentOptions& options, drivers::RestoreSource scopes)
     : drivers_(std::move(drivers)),
+      db_(db),
       find_local_(options.local_address),
       key_changed_(options.description_changed),
       balancers_(loop, drivers_.balancers, options.run_dir + "/balancers", std::move(scopes)),
@@ -22,6 +23,11 @@ DataPlane::DataPlane(asio::any_io_executor loop, NetworkDrivers drivers, AgentDb
       locks_(std::move(loop)) {
   for (const auto& [name, other] : drivers_.others)
     other_nodes_.emplace(other, node_set_for(other, db));
+}
+
+void DataPlane::add_driver(const std::string& name, drivers::NetworkDriver& driver) {
+  drivers_.others[name] = &driver;
+  other_nodes_.emplace(&driver, node_set_for(&driver, db_));
 }
 
 DataPlane::NodeSet DataPlane::node_set_for(drivers::NetworkDriver* driver, AgentDb& db) {
@@ -60,7 +66,8 @@ asio::awaitable<Status> DataPlane::prepare() {
   SKEP_CO_TRY(usable());
   const async::NameLocks::Guard lock = co_await locks_.hold("prepare");
   SKEP_CO_TRY_ASSIGN(drivers::BalancerDriver * chosen, drivers_.balancer());
-  if (chosen != balancers_.chosen()) co_await balancers_.choose(chosen);
+  if (chosen != balancers_.chosen() || balancers_.has_leftovers())
+    co_await balancers_.choose(chosen);
   co_return co_await guard_tunnels();
 }
 

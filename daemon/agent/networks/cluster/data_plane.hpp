@@ -59,6 +59,10 @@ class DataPlane {
   // Errors: the driver's.
   enum class Nodes : uint8_t { changed, all };
   asio::awaitable<Status> send_nodes(drivers::NetworkDriver* driver, Nodes which);
+  // Adds a driver, as NetworkDrivers::others has them.
+  void add_driver(const std::string& name, drivers::NetworkDriver& driver);
+  // The balancers of this node, whether or not one is chosen.
+  Balancers& balancers() { return balancers_; }
   // The balancers of this node; null until prepare() has chosen one.
   Balancers* balancer() { return balancers_.chosen() ? &balancers_ : nullptr; }
 
@@ -107,6 +111,7 @@ class DataPlane {
   asio::awaitable<void> ask_for_key();
 
   NetworkDrivers drivers_;
+  AgentDb& db_;
   std::function<model::Ipv4(model::Ipv4)> find_local_;
   std::function<void()> key_changed_;
   Balancers balancers_;

@@ -38,8 +38,11 @@ NetworkReconciler::NetworkReconciler(const NetworkContext& context, model::Netwo
       services_(
           table_, context_.db,
           [this](const auto& service) {
+            const drivers::BalancerDriver* balancer = context_.plane.balancers().chosen();
+            const Reach reach{context_.plane.self(),
+                              is_ingress() && balancer && balancer->has_private_tunnel};
             return context_.plane.localized(
-                balanced_service(service, table_, taken_, way_, &subsets_.of(service.id)));
+                balanced_service(service, table_, taken_, way_, &subsets_.of(service.id), reach));
           },
           [this](auto change) {
             if (is_ingress()) {
@@ -401,7 +404,14 @@ asio::awaitable<Status> NetworkReconciler::attach_balancer() {
   SKEP_CO_TRY_ASSIGN(const LocalNetwork::Device bridge, co_await context_.bridge.device());
   drivers::BalancerEndpoint node{
       .scope = scope(), .endpoint = "node", .interface = bridge.name, .address = bridge.address};
-  co_return co_await context_.plane.balancer()->endpoint_attach(std::move(node));
+  node.node_address =
+      (encrypted() ? context_.plane.inner_address() : context_.plane.own_address()).str();
+  Balancers& balancer = *context_.plane.balancer();
+  const Status attached = co_await balancer.endpoint_attach(node);
+  if (attached || attached.error().kind != ErrorKind::conflict) co_return attached;
+  SKEP_CO_TRY(
+      co_await balancer.endpoint_detach(scope(), node.endpoint));  // its address has changed
+  co_return co_await balancer.endpoint_attach(node);
 }
 
 asio::awaitable<Status> NetworkReconciler::send_virtual_ips() {

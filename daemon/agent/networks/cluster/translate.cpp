@@ -224,7 +224,8 @@ ports::WantedPorts wanted_ports(const endpoints::Table& table) {
 std::optional<drivers::LbService> balanced_service(const endpoints::ServiceEntry& service,
                                                    const endpoints::Table& table,
                                                    const std::set<model::Port>& ports_in_use,
-                                                   Way way, const endpoints::Subset* subset) {
+                                                   Way way, const endpoints::Subset* subset,
+                                                   const Reach& reach) {
   drivers::LbService balanced{service.id.str()};
   if (service.virtual_ip) balanced.vips = {service.virtual_ip.str()};
   const std::vector<model::PortConfig> ports = published_ports(service, table);
@@ -240,8 +241,9 @@ std::optional<drivers::LbService> balanced_service(const endpoints::ServiceEntry
   } else {
     tasks = table.tasks_of(service.id);
   }
-  std::erase_if(tasks, [way](const TaskEntry* task) {
-    return way == Way::encrypted && !task->node.inner_address;
+  std::erase_if(tasks, [&](const TaskEntry* task) {
+    return (way == Way::encrypted && !task->node.inner_address) ||
+           (task->private_tunnel != reach.private_tunnel && task->node.id != reach.self);
   });
   const bool served = std::ranges::any_of(tasks, [](const auto* task) { return task->serves; });
   for (const TaskEntry* task : tasks) {

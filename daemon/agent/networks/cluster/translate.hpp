@@ -36,6 +36,12 @@ std::vector<model::PortConfig> published_ports(const endpoints::ServiceEntry& se
 // The published ports of all services, each with the IPv6 client ranges that it allows.
 ports::WantedPorts wanted_ports(const endpoints::Table& table);
 
+// Which tasks a balancer can reach: its own node's, and those whose TaskEntry::private_tunnel is the same.
+struct Reach {
+  model::NodeId self{};
+  bool private_tunnel = false;
+};
+
 // Builds the balancer's entry for a service. The ports in `ports_in_use`, which other processes on
 // this node occupy, are marked as closed. The backends are the tasks of `subset`, or all tasks if
 // it is null. A task that isn't serving is draining: it keeps its connections and gets no new ones.
@@ -45,7 +51,8 @@ std::optional<drivers::LbService> balanced_service(const endpoints::ServiceEntry
                                                    const endpoints::Table& table,
                                                    const std::set<model::Port>& ports_in_use,
                                                    Way way = Way::clear,
-                                                   const endpoints::Subset* subset = nullptr);
+                                                   const endpoints::Subset* subset = nullptr,
+                                                   const Reach& reach = {});
 
 // The keys of the DNS records affected by `touched`, the changed entries from Table::apply().
 std::set<model::IdBits> affected_records(const endpoints::Table& table,

@@ -55,6 +55,11 @@ struct PlatformImage {
   std::vector<std::string> blobs;  // the digests of its config, its layers and its manifest
 };
 
+struct PushedImage {
+  std::string digest;
+  std::string line;  // says how many bytes were sent
+};
+
 class ImageFiles {
  public:
   // Reads an archive with one image from the descriptor `input`, up to its end. Errors: invalid;
@@ -68,9 +73,8 @@ class ImageFiles {
   Result<PlatformImage> add_image(const std::string& config,
                                   const std::vector<std::string>& layers);
 
-  // Stores `platforms` on the managers as the image `name` for `stack`, and returns a line that says how
-  // many bytes that took. Errors: those of the daemon.
-  Result<std::string> push(const Daemon& daemon, const std::string& stack, const std::string& name,
+  // Stores `platforms` on the managers as the image `name` for `stack`. Errors: those of the daemon.
+  Result<PushedImage> push(const Daemon& daemon, const std::string& stack, const std::string& name,
                            const std::vector<PlatformImage>& platforms) const;
 
  private:

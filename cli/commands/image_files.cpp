@@ -1,6 +1,6 @@
 // Splits an image's archive into blobs with libarchive, and uploads them one by one.
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/stack/image_files.hpp"
+#include "cli/commands/image_files.hpp"
 
 #include <archive.h>
 #include <archive_entry.h>
@@ -197,7 +197,7 @@ Result<PlatformImage> ImageFiles::add_image(const std::string& config,
   return image;
 }
 
-Result<std::string> ImageFiles::push(const Daemon& daemon, const std::string& stack,
+Result<PushedImage> ImageFiles::push(const Daemon& daemon, const std::string& stack,
                                      const std::string& name,
                                      const std::vector<PlatformImage>& platforms) const {
   std::set<std::string> all;
@@ -226,8 +226,9 @@ Result<std::string> ImageFiles::push(const Daemon& daemon, const std::string& st
   if (!pushed && pushed.error().kind == ErrorKind::not_found) pushed = send(all);
   if (!pushed) return fail(pushed.error().within("can't store the image " + name));
   for (const std::string& digest : all) total_bytes += blobs_.at(digest).bytes;
-  return "store image " + name + ": sent " + format_decimal_bytes(sent_bytes) + " of " +
-         format_decimal_bytes(total_bytes);
+  return PushedImage{text_at(*pushed, "/Digest"), "store image " + name + ": sent " +
+                                                      format_decimal_bytes(sent_bytes) + " of " +
+                                                      format_decimal_bytes(total_bytes)};
 }
 
 }  // namespace skep::cli

@@ -1,0 +1,26 @@
+// An administrator's requests about installed plugins. An error leaves the draft unchanged. Pure; any thread.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "core/rules/features.hpp"
+
+namespace skep::plugins {
+
+// The plugins are part of the cluster's row, each with up to three releases.
+inline constexpr size_t kPluginsMax = 16;
+inline constexpr size_t kSettingsBytesMax = 8 << 10;
+
+// The installed plugin of this name, or null. Points into `cluster`.
+const model::InstalledPlugin* find_plugin(const model::Cluster& cluster, const std::string& name);
+
+// Carries out `change`. A new rollout replaces an unfinished one. Errors: invalid; not_found; conflict if the
+// plugin is in use, or the change would need `force`; exhausted.
+Status change_plugin(store::Draft& draft, model::PluginChange change);
+
+// The write that calls change_plugin().
+model::FeatureRequest request_for(const model::PluginChange& change);
+// See model::FeatureRules::apply.
+Status apply_request(store::Draft& draft, std::string_view data, model::IdSource& ids,
+                     model::WallTime now);
+
+}  // namespace skep::plugins
