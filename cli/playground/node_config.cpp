@@ -54,7 +54,7 @@ std::string skepd_toml(const Layout& layout, const Node& node) {
   constexpr const char* kText = R"(data_dir = {}
 run_dir = {}
 hostname = "{}"
-balancers = ["ebpf", "ipvs"]
+balancers = []
 [api]
 socket = {}
 group = "root"
@@ -105,6 +105,7 @@ Status write_node_config(const Layout& layout, const Node& node) {
   if (error) return fail(ErrorKind::internal, node.dir.string() + ": " + error.message());
   SKEP_TRY(write_file(node.containerd_config(), containerd_toml(node)));
   SKEP_TRY(write_file(mirror / "hosts.toml", hosts_toml(layout)));
+  if (fs::exists(node.skepd_config(), error)) return {};  // the user may have changed it
   std::string config = skepd_toml(layout, node);
   if (layout.settings.ceph) config += rbd_toml(layout);
   if (layout.settings.shared_volumes)

@@ -14,7 +14,7 @@
 
 namespace skep::cli::playground {
 
-// Creates the node's folders and rewrites containerd.toml, certs.d/ and skepd.toml.
+// Creates the node's folders, rewrites containerd.toml and certs.d/, and writes skepd.toml unless it exists.
 Status write_node_config(const Layout& layout, const Node& node);
 
 // --- shared volumes

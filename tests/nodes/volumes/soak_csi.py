@@ -26,10 +26,6 @@ class LoopDisks:
         for link in csi.links(node) if fault == "crash" else ():
             csi_plugin.sever(link)
 
-    def after_fault(self, node, fault):
-        if fault == "crash":
-            csi.reload_driver(node)
-
     def export(self, copy):
         run("cp", csi.STORE / "volumes/ledger/disk", copy)
 

@@ -35,9 +35,6 @@ class Ceph:
             node.run("sh -ec", 'mount -t tmpfs none $0; cd $0; echo "$1" >ceph; chmod +x ceph; ln ceph rbd',
                      "/usr/local/sbin", WITHOUT_FENCE)
 
-    def after_fault(self, *_):
-        pass
-
     def has_mapped(self, node):
         return "rbd-fuse" in node.playground("pids")
 

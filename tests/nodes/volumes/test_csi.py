@@ -182,7 +182,6 @@ def test_a_task_gets_its_volume_again_after_its_node_has_booted():
     node1.exec("db.1", "echo one | dd of=/data/file conv=fsync")
     for how in ("kill", "crash"):
         node2.restart(how)
-        csi.reload_driver(node2)
         eventually(lambda: node1.exec("db.1", "cat /data/file"), "one")
     remove_all()
 
@@ -215,7 +214,6 @@ def test_a_plugin_whose_unpublish_does_nothing_never_has_two_writers():
         runs_on(node1)
         assert node1.exec("db.1", "cat /data/file") == "one"
         node2.playground("start")
-        csi.reload_driver(node2)
         remove_all()
 
 

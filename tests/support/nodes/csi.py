@@ -31,14 +31,7 @@ def load_driver(*settings):
         node.configure("", 'services_may_use = ["privileged"]')
         node.configure("plugins.csi", f'path = "{PLUGINS.resolve()}/volume-csi.so"')
         node.configure("plugins.csi.config", "\n".join(['controller_socket = "controller.sock"', *settings]))
-        shutil.copy(node.config, STORE / node.name)
         node.restart()
-
-
-def reload_driver(node):
-    """Call it after a crashed node's start, for which the playground writes a new skepd.toml."""
-    shutil.copy(STORE / node.name, node.config)
-    node.restart()
 
 
 def start_plugin():

@@ -158,7 +158,7 @@ def check_disk(storage):
 
 
 def move_database(clients, storage, moves, chance):
-    """`storage` has the name of its `driver`, and the methods before_fault(), after_fault(), has_mapped() and export()."""
+    """`storage` has the name of its `driver`, and the methods before_fault(), has_mapped() and export()."""
     old = NODES[-1]
     deploy(old, storage.driver)
     faults = itertools.chain(FAULTS, *(chance.sample(FAULTS, len(FAULTS)) for _ in range(moves)))
@@ -179,7 +179,6 @@ def move_database(clients, storage, moves, chance):
             clients[new].wait_for_rows()
             took_s = time.monotonic() - began
             check_rows(clients, new)
-        storage.after_fault(old, fault)
         wait_for_nodes()
         if election == "after":
             change_leader()
