@@ -15,6 +15,7 @@ import urllib.parse
 
 import pytest
 
+from drivers import disk
 from harness import Matching, containing, eventually, needs, node1, node2, node3
 
 Keys = pytest.importorskip("selenium.webdriver", reason="Debian's python3-selenium is not installed").Keys
@@ -459,6 +460,15 @@ def test_read_sees_every_view_and_each_fits_a_phone(page):
     node1.skep("service rm shop_db")
 
 
+def test_an_installed_driver_is_shown_with_its_lines(page):
+    node1.skep("plugin install --monitor 0s", disk(name="aaaa-disk"), "greeting=<b>hi</b>")
+    page.go("drivers")
+    page.sees("aaaa-disk 1.0.0", "table")
+    page.click("Show")
+    page.sees("stderr: <b>hi</b>", ".console")
+    node1.skep("plugin rm aaaa-disk")
+
+
 @needs("restic")
 def test_read_sees_a_backup_and_the_volume_that_it_leaves_out(page, tmp_path):
     for name, label in (("saved", "--label skep.backup=pause"), ("forgotten", "")):
@@ -634,7 +644,7 @@ def test_a_dead_node_delays_no_list_and_is_removed(page):
     node3.playground("crash")
     page.sees("node3 is down")
     page.go("drivers")
-    page.counts(2, "table")
+    page.counts(3, "table")
     page.sees("node3", ".notice")
     page.go("nodes/node3")
     page.click("Remove")

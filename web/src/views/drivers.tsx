@@ -1,23 +1,76 @@
-// The view of each node's drivers, with the reason if a driver isn't serving.
+// The drivers of the whole cluster, and those of each node with their lines.
 // SPDX-License-Identifier: Apache-2.0
+import { useState } from "preact/hooks";
+import { refusal } from "../api/client";
 import { useGet } from "../api/hooks";
 import type { Node } from "../api/types";
-import { count, printable } from "../format";
+import { clock, count, printable } from "../format";
 import { Badge, Empty, Heading, Loaded } from "../parts/basics";
 import { EachNode, useNodeGet } from "../parts/each_node";
 import { Table } from "../parts/lists";
 
 type Condition = { state: string; reason: string };
 type Driver = Condition & { name: string; version: string; interfaces: string[]; probe: Condition; restarts: number };
+type Line = { time: string; level: string; text: string };
+/** What some nodes agree on. `Nodes` names only the first few. */
+type Group = Record<"Name" | "Version" | "Source" | "Health" | "Reason", string> & {
+  InUse: boolean;
+  IsOnAll: boolean;
+  Count: number;
+  Nodes: string[];
+};
 type Reported = { Description?: { Engine?: { Plugins?: { Type: string; Name: string }[] } } };
+
+const LINES_SHOWN = 50;
 
 function state(driver: Driver) {
   if (driver.state !== "serving") return <Badge tone="critical" text={driver.state} />;
   return <Badge tone={driver.probe.state === "ready" ? "ok" : "warning"} text={driver.probe.state.replace("_", " ")} />;
 }
 
-/** A node's drivers, as `skep plugin ls` shows them. */
-const Plugins = ({ node }: { node: Node }) => (
+/** What `skep plugin ls` shows on a manager. */
+const Summary = () => (
+  <Loaded answer={useGet<Group[]>("/skep/v1/drivers", { poll: true })}>
+    {(groups) => (
+      <Table
+        rows={groups}
+        id={(group) => JSON.stringify(group)}
+        empty={<Empty>No node has reported its drivers yet.</Empty>}
+        columns={{
+          Driver: ({ Name, Version }) => (
+            <>
+              {printable(Name)} <small>{printable(Version)}</small>
+            </>
+          ),
+          State: ({ Health }) => (
+            <Badge tone={Health === "ready" ? "ok" : Health.startsWith("fail") ? "critical" : "warning"} text={Health} />
+          ),
+          Nodes: ({ IsOnAll, Count, Nodes }) =>
+            IsOnAll ? "all" : printable(Nodes.join(", ")) + (Count > Nodes.length ? ` and ${Count - Nodes.length} more` : ""),
+          Source: (group) => group.Source,
+          Details: ({ InUse, Reason }) => printable(Reason || (InUse ? "the balancer in use" : "")),
+        }}
+      />
+    )}
+  </Loaded>
+);
+
+/** A driver's latest lines on a node. */
+const Lines = ({ node, name }: { node: Node; name: string }) => (
+  <Loaded answer={useNodeGet<Line[]>(node, `/skep/v1/plugins/${encodeURIComponent(name)}/logs`)}>
+    {(lines) => (
+      <pre class="console">
+        {lines
+          .slice(-LINES_SHOWN)
+          .map(({ time, level, text }) => printable(`${clock(time)} ${level}: ${text}`))
+          .join("\n") || printable(`${name} has written nothing.`)}
+      </pre>
+    )}
+  </Loaded>
+);
+
+/** A node's drivers, as `skep --node NODE plugin ls` shows them. */
+const Plugins = ({ node, showLines }: { node: Node; showLines: (name: string) => void }) => (
   <Loaded answer={useNodeGet<{ plugins: Driver[]; lb: { used: string | null } }>(node, "/skep/v1/plugins")}>
     {({ plugins, lb }) => (
       <Table
@@ -43,6 +96,9 @@ const Plugins = ({ node }: { node: Node }) => (
                 .filter(Boolean)
                 .join("; "),
             ),
+          ...(!refusal("admin") && {
+            Log: ({ name }: Driver) => <button onClick={() => showLines(name)}>Show</button>,
+          }),
         }}
       />
     )}
@@ -54,9 +110,11 @@ export function NodeDrivers({ node }: { node: Node }) {
   const answer = useGet<Reported>(`/nodes/${node.ID}`, { version: node.Version });
   const reported = answer.data?.Description?.Engine?.Plugins ?? [];
   const names = reported.filter(({ Type }) => Type === "Network").map(({ Name }) => Name);
+  const [logged, setLogged] = useState("");
   return (
     <>
-      <Plugins node={node} />
+      <Plugins node={node} showLines={(name) => setLogged(name === logged ? "" : name)} />
+      {logged && <Lines key={logged} node={node} name={logged} />}
       {names.length > 0 && <p>Network drivers by name: {printable(names.join(", "))}</p>}
     </>
   );
@@ -66,6 +124,7 @@ export function NodeDrivers({ node }: { node: Node }) {
 export const Drivers = () => (
   <>
     <Heading title="Drivers" about="They run each node's containers, networks and volumes." />
+    <Summary />
     <EachNode Part={NodeDrivers} />
   </>
 );
