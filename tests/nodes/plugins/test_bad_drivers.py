@@ -9,8 +9,8 @@ import shutil
 import pytest
 
 from drivers import NULL_BALANCER, balancer, disk, kill_until_unhealthy, problems, state
-from harness import BUSYBOX, DIR, HTTPD, SKEP, Matching, containing, eventually, node1, node2, node3, run
-from traffic import converged, create, wrong_port
+from harness import BUSYBOX, DIR, HTTPD, SKEP, Matching, containing, eventually, node1, node2, node3, run, run_in
+from traffic import OUTSIDE, converged, create, wrong_port
 
 pytestmark = pytest.mark.endurance
 
@@ -31,6 +31,11 @@ def use_null_balancer(node, *others):
     node.reconfigure("balancers", ["lb-null", *others])
     node.restart()
     eventually(lambda: balancer(node), "lb-null")
+
+
+def repeated_syns():
+    names, counts = (line.split() for line in run_in(OUTSIDE, "grep ^TcpExt /proc/net/netstat").splitlines())
+    return int(counts[names.index("TCPSynRetrans")])
 
 
 def test_the_next_balancer_takes_over_from_one_that_keeps_dying(new_cluster):
@@ -55,9 +60,9 @@ def test_an_update_waits_for_a_node_whose_rules_are_frozen(new_cluster, load):
         kill_until_unhealthy(node2, "lb-ebpf")
         eventually(problems, containing("lb-ebpf"))
         node1.skep("service update -d --force web")
-        eventually(problems, Matching(f"update of web is on hold: waiting for the balancer of {node2.name}"), within_s=10)
-        client.wait_for(100)
+        client.wait_for(300)
         assert [one["ID"] for one in node1.running("web")] == [web[0].id]
+        eventually(problems, Matching(f"update of web is on hold: waiting for the balancer of {node2.name}"), within_s=10)
         node2.skep("plugin reload lb-ebpf")
         assert converged("web")[0].id != web[0].id
     client.expect_no_failure("the port")
@@ -70,7 +75,11 @@ def test_published_ports_go_round_a_balancer_with_a_tunnel_of_its_own(new_cluste
     create("web", "--replicas 3 -p 8080:80")
     web = converged("web")
     assert {one.node for one in web} == {1, 2, 3}
-    eventually(lambda: wrong_port(8080, [one for one in web if one.node != 3], [1, 2]), "", within_s=20)
+
+    def lost_attempts():  # lb-ebpf hides them: it sends the repeated SYN to another task
+        before = repeated_syns()
+        return wrong_port(8080, [one for one in web if one.node != 3], [1, 2]) or repeated_syns() - before
+    eventually(lost_attempts, 0, within_s=20)
     assert problems() == Matching(f"balancers have different tunnels: .* lb-null on {node3.name}")
 
 
