@@ -26,4 +26,4 @@ def mended(page, link):
 
 
 for page in MANUAL.rglob("*.md"):
-    page.write_text(re.sub(r"\[([^\[\]]+)\]\((\.\.?/[^)\s]+)\)", lambda link: mended(page, link), page.read_text()))
+    page.write_text(re.sub(r"\[([^\[\]]+)\]\(([^)\s#][^)\s]*)\)", lambda link: mended(page, link), page.read_text()))

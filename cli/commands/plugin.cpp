@@ -347,15 +347,16 @@ Result<int> show_lines(const PluginLogOptions& options, const std::string& name,
   for (bool is_first = true;; is_first = false) {
     std::multimap<std::string, std::string> lines;
     std::vector<Error> errors;
+    Strings warnings;
     for (LineSource& source : sources) {
       const Status read = read_lines(source, name, lines);
       if (!read) errors.push_back(read.error());
-      if (is_first && errors.size() == sources.size()) return fail(errors.front());
       const std::string error =
           read || read.error().kind == ErrorKind::not_found ? "" : read.error().message;
-      if (std::exchange(source.error, error) != error && !error.empty())
-        say("WARNING: " + error, stderr);
+      if (std::exchange(source.error, error) != error && !error.empty()) warnings.push_back(error);
     }
+    if (is_first && errors.size() == sources.size()) return fail(errors.front());
+    for (const std::string& warning : warnings) say("WARNING: " + warning, stderr);
     while (is_first && options.tail && lines.size() > *options.tail) lines.erase(lines.begin());
     for (const auto& [time, text] : lines) say(text);
     if (!options.follow) return 0;

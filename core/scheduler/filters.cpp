@@ -58,15 +58,20 @@ bool has_plugin(const Offer& offer, const model::EnginePlugin& plugin) {
 
 // Whether the node has all volume drivers that the task needs. The driver name "nfs" matches the
 // plugin "nfs" or, in Docker's naming of managed plugins, "nfs:latest".
+// The first volume driver that the task needs and the node lacks, or null. Points into `demand`.
+const std::string* missing_volume_driver(const Demand& demand, const Offer& offer) {
+  for (const std::string& name : demand.volume_drivers) {
+    if (!has_plugin(offer, {"Volume", name}) && !has_plugin(offer, {"Volume", name + ":latest"}))
+      return &name;
+  }
+  for (const std::string& name : demand.volumes.drivers) {
+    if (!model::can_use_driver(*offer.load.node, name)) return &name;
+  }
+  return nullptr;
+}
+
 bool has_volume_drivers(const Demand& demand, const Offer& offer) {
-  return std::ranges::all_of(demand.volume_drivers,
-                             [&](const std::string& name) {
-                               return has_plugin(offer, {"Volume", name}) ||
-                                      has_plugin(offer, {"Volume", name + ":latest"});
-                             }) &&
-         std::ranges::all_of(demand.volumes.drivers, [&](const std::string& name) {
-           return model::can_use_driver(*offer.load.node, name);
-         });
+  return missing_volume_driver(demand, offer) == nullptr;
 }
 
 bool has_no_waiting_driver(const Demand& demand, const Offer& offer) {
@@ -196,7 +201,7 @@ constexpr Filter kFilters[] = {
     {&is_available, "{} not available for new tasks"},
     {&has_resources, "insufficient resources on {}"},
     {&has_no_waiting_driver, "a volume driver isn't ready on {}, see skep plugin ls there"},
-    {&has_volume_drivers, "missing plugin on {}"},
+    {&has_volume_drivers, "missing plugin {driver} on {}"},
     {&meets_constraints, "scheduling constraints not satisfied on {}"},
     {&has_platform, "unsupported platform on {}"},
     {&has_free_host_ports, "host-mode port already in use on {}"},
@@ -261,7 +266,9 @@ bool Refusals::passes(const Demand& demand, const Offer& offer) {
     if (kFilters[row].passes(demand, offer)) continue;
     ++nodes_[row];
     if (kFilters[row].passes == &has_network_drivers)
-      network_drivers_.insert(*missing_network_driver(demand, offer));
+      drivers_[row].insert(*missing_network_driver(demand, offer));
+    if (kFilters[row].passes == &has_volume_drivers)
+      drivers_[row].insert(*missing_volume_driver(demand, offer));
     return false;
   }
   return true;
@@ -270,15 +277,16 @@ bool Refusals::passes(const Demand& demand, const Offer& offer) {
 std::string Refusals::reasons() const {
   std::vector<std::pair<size_t, size_t>> counted(nodes_.begin(), nodes_.end());
   std::ranges::stable_sort(counted, std::greater<>(), &std::pair<size_t, size_t>::second);
-  std::string drivers;
-  for (const std::string& name : network_drivers_) model::append_item(drivers, " or ", name);
   std::string reasons;
   for (const auto& [row, count] : counted) {
     std::string reason(kFilters[row].explanation);
     if (const size_t at = reason.find("{}"); at != std::string::npos) {
       reason.replace(at, 2, std::to_string(count) + (count == 1 ? " node" : " nodes"));
     }
-    model::append_item(reasons, "; ", model::replace_all(reason, "{driver}", drivers));
+    if (const auto names = drivers_.find(row); names != drivers_.end())
+      reason = model::replace_all(
+          reason, "{driver}", model::join({names->second.begin(), names->second.end()}, " or "));
+    model::append_item(reasons, "; ", reason);
   }
   return reasons;
 }

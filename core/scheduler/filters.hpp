@@ -75,8 +75,8 @@ class Refusals {
   model::ErrorCauses causes() const;
 
  private:
-  std::map<size_t, size_t> nodes_;         // the count of refusing nodes, by filter index
-  std::set<std::string> network_drivers_;  // those for whose lack a node was refused
+  std::map<size_t, size_t> nodes_;                   // the count of refusing nodes, by filter index
+  std::map<size_t, std::set<std::string>> drivers_;  // those that nodes lack, by filter index
 };
 
 }  // namespace skep::scheduler

@@ -221,9 +221,8 @@ Status Client::check_options(const std::map<std::string, std::string>& options) 
   if (text.empty()) return {};
   const Result<schema::JsonSchema> compiled = schema::JsonSchema::compile_text(text);
   if (!compiled) return fail(compiled.error().within("its author must fix its options_schema"));
-  return compiled->check(json(options)).map_error([this](const Error& error) {
-    return Error{error.kind, "invalid option: " + error.message + "; `skep plugin inspect --json " +
-                                 plugin_->name() + "` has the options_schema"};
+  return compiled->check_settings(json(options)).map_error([](const Error& error) {
+    return error.within("invalid option");
   });
 }
 

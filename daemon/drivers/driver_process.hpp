@@ -78,8 +78,9 @@ class DriverProcess final : public Callee,
   pid_t pid() const;
   base::MonoTime begun() const { return begun_; }
 
-  // The objects whose handles the driver has refused to restore, each with its message.
-  std::map<std::string, std::string> refused_handles;
+  // The objects that the driver hasn't restored because it refuses their handles (precondition) or doesn't
+  // find them (not_found), by id.
+  std::map<std::string, Error> failed_objects;
 
  private:
   struct InFlight {

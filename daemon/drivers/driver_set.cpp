@@ -468,9 +468,12 @@ asio::awaitable<Status> DriverSet::reload(std::string name) {
   if (fresh == configs.end() && !state(name))
     co_return fail(ErrorKind::not_found, "No such plugin: " + name + "; see `skep plugin ls`");
   if (fresh == configs.end())
-    co_return fail(ErrorKind::conflict, "plugin " + name +
-                                            " is not in the configuration any more: "
-                                            "removing it needs a restart of skepd");
+    co_return fail(ErrorKind::conflict,
+                   "plugin " + name + " is not in the configuration any more: " +
+                       (state(name)->shipped
+                            ? "removing it needs a restart of skepd"
+                            : "`skep plugin reload` without a name applies that to a driver of the "
+                              "cluster, and removing another needs a restart of skepd"));
   const Status done = co_await apply(*fresh);
   if (options_.reloaded) options_.reloaded();
   co_return done;
@@ -480,8 +483,13 @@ asio::awaitable<Status> DriverSet::reload_all() {
   SKEP_CO_TRY_ASSIGN(const std::vector<PluginConfig> configs, fresh_configs());
   Status first;
   for (const PluginConfig& config : configs) {
-    const std::optional<DriverState> present = state(config.name);
-    if (present && !present->refused && present->installed == config.installed) continue;
+    const Member* present = find(config.name);
+    if (present && present->plugin && present->state.name == config.name) {
+      const PluginConfig& old = present->plugin->config();
+      const bool is_overridden = std::tie(old.config, old.debug, old.limits) !=
+                                 std::tie(config.config, config.debug, config.limits);
+      if (old.installed == config.installed && !(old.installed && is_overridden)) continue;
+    }
     const Status added = co_await apply(config);
     if (first) first = added;
   }

@@ -146,7 +146,7 @@ class DriverSet {
   // Rereads the plugin's configuration, and applies it. A setting that was removed reverts to its default,
   // as on a fresh start. Errors: those of apply(); not_found.
   boost::asio::awaitable<Status> reload(std::string name);
-  // Loads the drivers that are new in the configuration or were refused, and then does reload_balancers().
+  // Loads the drivers that are new in the configuration or were refused, reloads the installed ones whose section has changed, and then does reload_balancers().
   // Goes on after an error, and returns the first.
   boost::asio::awaitable<Status> reload_all();
 

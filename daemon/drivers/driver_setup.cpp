@@ -72,17 +72,18 @@ Status check_config(const PluginConfig& config, const std::string& schema) {
   SKEP_TRY_ASSIGN(const json document, config_object(config));
   if (schema.empty()) return {};
   const Result<schema::JsonSchema> compiled = schema::JsonSchema::compile_text(schema);
-  Status fits = compiled ? compiled->check(document) : Status(fail(compiled.error()));
+  Status fits = compiled ? compiled->check_settings(document) : Status(fail(compiled.error()));
   if (fits) return {};
   if (!compiled || fits.error().kind != ErrorKind::invalid) {
     return fail(ErrorKind::internal, fmt::format("init_failed: {} carries a config_schema that "
                                                  "can't be used ({}); its author must fix it",
                                                  config.path, fits.error().message));
   }
-  return fail(
-      ErrorKind::invalid,
-      fmt::format("config_rejected: {}; fix {}[plugins.{}.config] in skepd.toml",
-                  fits.error().message, config.installed ? "its settings, or " : "", config.name));
+  const std::string remedy =
+      config.installed
+          ? "`skep plugin set " + config.name + "` changes a setting, and KEY=null removes one"
+          : "fix [plugins." + config.name + ".config] in skepd.toml";
+  return fail(ErrorKind::invalid, "config_rejected: " + fits.error().message + "; " + remedy);
 }
 
 asio::awaitable<Status> configure_driver(CalleePtr callee, CallTablePtr table, PluginConfig config,

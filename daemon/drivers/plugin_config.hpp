@@ -30,7 +30,7 @@ struct PluginConfig {
   std::optional<Isolation> isolation;
   bool shipped = false;    // is in the folder of skep's own plugins
   bool installed = false;  // has come from the managers, and is in skepd's data
-  // A reload goes ahead even if the driver refuses handles that the running one has accepted.
+  // A reload goes ahead even if the driver doesn't restore objects that the running one has.
   bool is_fallback = false;
   // Load the file itself instead of an in-memory copy, so that a debugger finds its symbols.
   bool debug = false;

@@ -115,8 +115,10 @@ asio::awaitable<Status> Supervisor::restore(ProcessPtr process) {
     RestorePlan plan = source_();
     const OnRestored told = plan.told ? while_source_current(asked, std::move(plan.told)) : nullptr;
     plan.told = [told, process](const std::string& id, const Status& outcome) {
-      if (!outcome && outcome.error().kind == ErrorKind::precondition)
-        process->refused_handles[id] = outcome.error().message;
+      process->failed_objects.erase(id);
+      if (!outcome && (outcome.error().kind == ErrorKind::precondition ||
+                       outcome.error().kind == ErrorKind::not_found))
+        process->failed_objects.emplace(id, outcome.error());
       if (told) told(id, outcome);
     };
     SKEP_CO_TRY(co_await restore_objects(process, table_, std::move(plan)));
@@ -136,11 +138,20 @@ Supervisor::OnRestored Supervisor::while_source_current(uint64_t number, OnResto
   };
 }
 
-// Fails if objects that work now would stop working in the process `fresh`.
-Status Supervisor::check_handles(const DriverProcess& fresh) const {
-  for (const auto& [id, message] : fresh.refused_handles) {
-    if (process_ && !process_->refused_handles.contains(id))
-      return fail(ErrorKind::precondition, "it can't take over " + id + ": " + message);
+// Fails if objects that have worked would stop working in the process `fresh`. Other kinds of objects than
+// volumes are made again when they are missing. A volume may really be gone, so it counts only while the old
+// process is there to remove it.
+Status Supervisor::check_objects(const DriverProcess& fresh) const {
+  const bool guards_data =
+      process_ && model::driver_kind(program_->identity.interfaces) == model::DriverKind::volume;
+  for (const auto& [id, error] : fresh.failed_objects) {
+    if (failed_objects_.contains(id)) continue;
+    if (error.kind == ErrorKind::precondition)
+      return fail(error.within("it can't take over " + id));
+    if (guards_data)
+      return fail(ErrorKind::precondition, "it doesn't find the existing volume " + id + " (" +
+                                               error.message +
+                                               "); if that is really gone, remove it first");
   }
   return {};
 }
@@ -222,7 +233,7 @@ void Supervisor::note_loss(const std::string& how, milliseconds uptime) {
                    fmt::format("{}; next start in {} ms", reason_, next_wait_.count()));
 }
 
-void Supervisor::serve(ProcessPtr process) {
+void Supervisor::serve(ProcessPtr process, bool exchanged) {
   process_ = std::move(process);
   process_->set_log_level(table_->log.level());  // it may have been changed meanwhile
   facts_ = process_->facts();
@@ -230,11 +241,13 @@ void Supervisor::serve(ProcessPtr process) {
   served_since_ = base::mono_time();
   unrestored_.clear();
   policy_.served();
-  const bool again = starts_ > 1;
+  failed_objects_ = process_->failed_objects;
   set_state(RunState::serving, "");
-  if (again) {
-    table_->log.line(0, SKEP_LOG_INFO,
-                     fmt::format("is serving again, as process {}", process_->pid()));
+  if (starts_ > 1) {
+    table_->log.line(
+        0, SKEP_LOG_INFO,
+        fmt::format("version {} is serving {}, as process {}", program_->identity.version,
+                    exchanged ? "after a reload" : "again", process_->pid()));
   }
   open_gate();
 }
@@ -310,12 +323,18 @@ bool Supervisor::has(const host::Operation& operation) const {
 }
 
 RunReport Supervisor::report() const {
+  const auto refused = std::ranges::find_if(
+      failed_objects_, [](const auto& one) { return one.second.kind == ErrorKind::precondition; });
   return {.state = state_,
           .reason = reason_,
           .pid = process_ ? process_->pid() : 0,
           .restarts = starts_ == 0 ? 0 : starts_ - 1,
           .recent_losses = policy_.losses(base::mono_time()),
-          .last_loss = last_loss_};
+          .last_loss = last_loss_,
+          .reloads = reloads_,
+          .refusal = refused == failed_objects_.end()
+                         ? ""
+                         : refused->first + ": " + refused->second.message};
 }
 
 void Supervisor::set_log_level(int32_t level) {
@@ -341,6 +360,7 @@ asio::awaitable<Status> Supervisor::restore_from(RestoreSource source) {
   const Status done = co_await restore(process);
   if (restoring_ == process) restoring_.reset();
   if (process_ != process) co_return done;
+  failed_objects_ = process->failed_objects;
   if (!done) unrestored_ = done.error().message;
   resume();
   co_return done;
@@ -371,10 +391,16 @@ asio::awaitable<Status> Supervisor::reload(PluginConfig fresh) {
   const auto program = std::make_shared<const Program>(
       Program{std::move(fresh), std::move(file), std::move(identity)});
   reloading_ = true;
+  ++reloads_;
   pause_.cancel();
   const Result<ProcessPtr> up = co_await bring_up(program);
   Status done = up ? Status() : Status(fail(up.error()));
   if (up) done = co_await exchange(*up, program);
+  if (!done) {
+    table_->log.line(
+        0, SKEP_LOG_ERROR,
+        "version " + program->identity.version + " hasn't taken over: " + done.error().message);
+  }
   reloading_ = false;
   if (!process_) try_in(next_wait_);
   co_return done;
@@ -386,7 +412,7 @@ asio::awaitable<Status> Supervisor::exchange(ProcessPtr fresh, ProgramPtr progra
   const ProcessPtr old = process_;
   if (old) co_await old->quiet(kIdleTimeout);
   Status moved = co_await restore(fresh);
-  if (moved && !program->config.is_fallback) moved = check_handles(*fresh);
+  if (moved && !program->config.is_fallback) moved = check_objects(*fresh);
   exchanging_ = false;
   if (stopped_) co_return fail(ErrorKind::cancelled, "the plugin is being stopped");
   if (!moved) {
@@ -396,7 +422,7 @@ asio::awaitable<Status> Supervisor::exchange(ProcessPtr fresh, ProgramPtr progra
   }
   program_ = program;
   policy_.reset();
-  serve(fresh);
+  serve(fresh, /*exchanged=*/true);
   if (old) co_await old->end("the plugin was reloaded", kExitTimeout);
   co_return Status();
 }

@@ -21,6 +21,13 @@ constexpr int kDownloadAttempts = 5;  // that outlasts an election
 constexpr std::chrono::seconds kDownloadPause{3};
 constexpr std::chrono::seconds kRepeatPause{15};  // after a failure that may pass
 
+// The release to start if the file of `next` is damaged. That has another file, and isn't one that the
+// administrator has left by going back.
+HeldRelease fallback_for(const HeldRelease& next, const HeldPlugin& before) {
+  if (next.image == before.current.image) return before.previous;
+  return next.image == before.previous.image ? HeldRelease() : before.current;
+}
+
 }  // namespace
 
 InstalledPlugins::InstalledPlugins(const asio::any_io_executor& loop, const base::Config& config,
@@ -44,6 +51,7 @@ void InstalledPlugins::take(std::vector<model::PluginOrder> orders) {
 void InstalledPlugins::retry() {
   std::erase_if(answers_,
                 [](const auto& one) { return one.second.outcome.state != Verdict::loaded; });
+  for (auto& [name, one] : answers_) one.may_repeat = true;
   outdated_ = true;
   woken_.notify();
 }
@@ -134,8 +142,13 @@ asio::awaitable<void> InstalledPlugins::follow(model::PluginOrder order) {
     if (before.revision == outcome.revision && before.state != Verdict::declined && !may_repeat)
       co_return;
   }
-  if (runs(name) && held_.by_name.at(name).current.revision == outcome.revision)
-    co_return answer(outcome);
+  if (runs(name) && held_.by_name.at(name).current.revision == outcome.revision) {
+    answer(outcome);
+    if (is_choice) co_return;
+    const Result<HeldRelease> mended = co_await download(order);  // only if its file is damaged
+    if (!mended) base::log_warning("drivers", "plugin " + name + ": " + mended.error().message);
+    co_return;
+  }
 
   const bool ran = runs(name);
   Result<HeldRelease> release = HeldRelease{outcome.revision, order.release.version};
@@ -235,6 +248,19 @@ asio::awaitable<Status> InstalledPlugins::watch(std::string name, model::Nanosec
   }
 }
 
+// Fails if the driver on trial is ready, but no substitute for `old`, or for the one that has made its objects.
+Status InstalledPlugins::check_successor(const std::optional<drivers::DriverState>& old,
+                                         const std::string& name) const {
+  const drivers::DriverState now = drivers_->state(name).value_or(drivers::DriverState());
+  if (!old && !now.run.refusal.empty())
+    return fail(ErrorKind::precondition, "it can't take over " + now.run.refusal);
+  if (old && !old->private_tunnel && old->probe == drivers::ProbeState::ready &&
+      now.private_tunnel && drivers_->lb_choice().name == name)
+    return fail(ErrorKind::precondition,
+                "it has lost the capability common_tunnel; choose another balancer first");
+  return {};
+}
+
 asio::awaitable<Status> InstalledPlugins::try_release(model::PluginOrder order,
                                                       HeldRelease release) {
   const std::string name = order.name;
@@ -246,7 +272,8 @@ asio::awaitable<Status> InstalledPlugins::try_release(model::PluginOrder order,
   const bool ran = runs(name);
   HeldRelease same = before.current;
   same.revision = release.revision;
-  held_.by_name[name] = {release, same == release ? before.previous : before.current};
+  held_.by_name[name] = {release, fallback_for(release, before)};
+  const std::optional<drivers::DriverState> old = drivers_->state(name);
 
   const bool is_unchanged = ran && same == release;
   const Status loaded =
@@ -257,6 +284,7 @@ asio::awaitable<Status> InstalledPlugins::try_release(model::PluginOrder order,
     done = fail(ErrorKind::invalid, "its file is another kind of driver");
   if (done)
     done = co_await watch(driver, is_unchanged ? model::Nanoseconds() : order.release.monitor);
+  if (done && !is_choice) done = check_successor(ran ? old : std::nullopt, name);
   if (done && !runs(name))
     done = fail(ErrorKind::precondition, "the node uses " + drivers_->lb_choice().name);
   if (done) done = co_await save();

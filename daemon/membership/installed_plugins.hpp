@@ -34,7 +34,7 @@ class InstalledPlugins {
   const HeldPlugins& saved() const { return saved_; }
   // Replaces the orders. Until the first call, the held plugins stay as they are.
   void take(std::vector<model::PluginOrder> orders);
-  // Reads skepd.toml again, and repeats the trials that have failed.
+  // Reads skepd.toml again, repeats the trials that have failed, and replaces damaged files.
   void retry();
   std::vector<model::PluginOutcome> outcomes() const;
 
@@ -46,7 +46,7 @@ class InstalledPlugins {
  private:
   struct Answer {
     model::PluginOutcome outcome;
-    bool may_repeat = false;  // the trial has failed, and another would disturb nothing
+    bool may_repeat = false;  // following the order again would disturb nothing
   };
 
   asio::awaitable<void> follow(model::PluginOrder order);
@@ -56,6 +56,8 @@ class InstalledPlugins {
   asio::awaitable<Status> try_release(model::PluginOrder order, HeldRelease release);
   asio::awaitable<Status> load(std::string name, HeldRelease release, bool is_fallback);
   Status check_health(const std::string& name, uint64_t restarts) const;
+  Status check_successor(const std::optional<drivers::DriverState>& old,
+                         const std::string& name) const;
   asio::awaitable<Status> watch(std::string name, model::Nanoseconds monitor);
   asio::awaitable<Status> unload(std::string name);
   asio::awaitable<void> remove_unordered();

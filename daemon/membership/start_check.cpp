@@ -5,6 +5,7 @@
 #include <filesystem>
 
 #include "core/base/text.hpp"
+#include "daemon/drivers/driver_host.hpp"
 #include "daemon/drivers/plugin.hpp"
 #include "daemon/membership/plugin_configs.hpp"
 #include "sdk/os/files.hpp"
@@ -32,6 +33,10 @@ asio::awaitable<Result<std::string>> try_one(drivers::PluginConfig plugin,
                                              const base::Config& config) {
   SKEP_CO_TRY_ASSIGN(const drivers::PluginEnvironment place, plugin_environment(config, "check"));
   const std::string subject = "plugin " + plugin.name;
+  if (plugin.installed && !drivers::open_file(plugin))
+    co_return fail(
+        ErrorKind::invalid,
+        subject + ": its file is damaged; `skep plugin reload` on this node downloads it again");
   const Result<drivers::PluginIdentity> tried =
       co_await drivers::try_plugin(std::move(plugin), place);
   if (!tried) co_return fail(tried.error().within(subject));

@@ -22,6 +22,7 @@ struct HelperLimits {
   int64_t open_files = 1024;                  // RLIMIT_NOFILE
   bool core_dump = false;
   std::string cgroup;  // folder of a cgroup to enter before the library is mapped; empty: none
+  bool operator==(const HelperLimits&) const = default;
 };
 
 }  // namespace skep::host

@@ -48,6 +48,7 @@ std::string sentence(const valijson::ValidationResults& results) {
 struct JsonSchema::Parts {
   valijson::Schema schema;
   Patterns patterns;
+  json source;
 };
 
 JsonSchema::JsonSchema(std::unique_ptr<Parts> parts) : parts_(std::move(parts)) {}
@@ -66,6 +67,7 @@ Result<JsonSchema> JsonSchema::compile(const json& schema) {
   const Result<Patterns> harmless = check_harmless(schema);
   if (!harmless) return fail(harmless.error().within("no JSON Schema to work with"));
   parts->patterns = *harmless;
+  parts->source = schema;
   try {
     valijson::SchemaParser parser(valijson::SchemaParser::kDraft7);
     parser.populateSchema(Adapter(schema), parts->schema);
@@ -85,6 +87,30 @@ Status JsonSchema::check(const json& document) const {
   } catch (const std::exception& bad) {
     return fail(ErrorKind::internal, std::string("the schema can't be applied: ") + bad.what());
   }
+}
+
+Status JsonSchema::check_settings(const json& settings) const {
+  constexpr size_t kRuleBytesMax = 200;
+  Status fits = check(settings);
+  const json& source = parts_->source;
+  if (fits || fits.error().kind != ErrorKind::invalid || !source.is_object()) return fits;
+  const json rules = source.value("properties", json::object());
+  const bool is_closed = source.value("additionalProperties", json()) == false &&
+                         !source.contains("patternProperties");
+  for (const auto& [key, value] : settings.items()) {
+    if (rules.contains(key)) {
+      const Result<JsonSchema> rule = compile(rules[key]);
+      const std::string text = rules[key].dump(-1, ' ', false, json::error_handler_t::replace);
+      if (rule && !rule->check(value) && text.size() <= kRuleBytesMax)
+        return fail(ErrorKind::invalid, "/" + key + ": its value must fit " + text);
+    } else if (is_closed) {
+      std::string keys;
+      for (const auto& rule : rules.items()) keys += (keys.empty() ? "" : ", ") + rule.key();
+      return fail(ErrorKind::invalid,
+                  "'" + key + "' is unknown (known: " + (keys.empty() ? "none" : keys) + ")");
+    }
+  }
+  return fits;
 }
 
 Status JsonSchema::check_text(std::string_view text) const {

@@ -27,6 +27,9 @@ class JsonSchema {
   // begins with the field's JSON pointer ("/ports/0/protocol: ..."), or "the document" for the
   // root.
   Status check(const nlohmann::json& document) const;
+  // Like check(), for a person's settings or options: the message lists the keys if one is unknown, and shows
+  // the schema of a wrong value.
+  Status check_settings(const nlohmann::json& settings) const;
   // Like check(), but also fails if the text isn't JSON.
   Status check_text(std::string_view text) const;
 

@@ -352,10 +352,11 @@ asio::awaitable<Result<PublishedVolume>> NodeVolumes::publish(std::string contai
     // The driver doesn't know the volume. If that is because it has restarted and failed to restore
     // the volume, ready() returns that error. Otherwise the data is really gone.
     SKEP_CO_TRY(co_await drivers_.ready(*owner, name));
-    co_return fail(ErrorKind::not_found, where +
-                                             " has lost its data; remove the volume to begin "
-                                             "again: " +
-                                             path.error().message);
+    const char* const advice = row.driver == model::kLocalVolumeDriver
+                                   ? " has lost its data; remove the volume to begin again: "
+                                   : " doesn't find its data; undo any change of the driver or its "
+                                     "settings, or else remove the volume to begin again: ";
+    co_return fail(ErrorKind::not_found, where + advice + path.error().message);
   }
   if (!path) co_return fail(path.error().within(where));
   if (!path->starts_with('/')) {

@@ -85,7 +85,7 @@ Json summary(const DriverState& state, const drivers::Plugin* plugin) {
   json["state"] = state.refused ? "refused" : word(state.run.state);
   json["reason"] = state.refused ? state.refused->message : state.run.reason;
   json["probe"] = Json({{"state", word(state.probe)}, {"reason", state.reason}});
-  json["restarts"] = state.run.restarts;
+  json["restarts"] = state.run.restarts - std::min(state.run.reloads, state.run.restarts);
   json["recent_losses"] = state.run.recent_losses;
   json["breaker"] = state.unhealthy() ? "open" : "closed";
   json["log_level"] = plugin ? drivers::log_level_word(plugin->log_level()) : "";
@@ -158,6 +158,7 @@ Json cluster_drivers(const store::View& view) {
   constexpr const char* kHealths[] = {"ready", "not ready", "failing"};
   std::map<std::string, std::set<std::string>> groups;  // the nodes' names, by a row's JSON
   size_t nodes = 0;
+  const store::Row<model::Cluster> cluster = view.cluster();
   view.each_node([&](const store::Row<model::Node>& node) {
     if (node->has_left()) return;
     ++nodes;
@@ -172,12 +173,26 @@ Json cluster_drivers(const store::View& view) {
                         {"InUse", driver.in_use && driver.kind == model::DriverKind::balancer}};
       groups[json_text(row)].insert(node->description.hostname);
     };
-    for (const model::DriverReport& driver : node->description.drivers)
-      add(driver, kHealths[static_cast<size_t>(driver.health)], driver.reason);
+    using Report = model::DriverReport;
+    for (const Report& driver : node->description.drivers) {
+      const bool is_spare = driver.kind == model::DriverKind::balancer &&
+                            driver.source == Report::Source::shipped && !driver.in_use;
+      add(driver,
+          is_spare && driver.health == Report::Health::failing
+              ? "unavailable"
+              : kHealths[static_cast<size_t>(driver.health)],
+          driver.reason);
+    }
+    std::set<std::string> stopped;
+    for (const model::InstalledPlugin& one : cluster->plugins) {
+      if (one.turn != node->id || one.failure.empty()) continue;
+      add({one.name, one.next.version, one.kind, Report::Source::cluster}, "failed", one.failure);
+      stopped.insert(one.name);
+    }
     for (const model::PluginOutcome& one : node->description.plugin_outcomes) {
       using State = model::PluginOutcome::State;
-      if (one.state != State::loaded)
-        add({.name = one.name, .source = model::DriverReport::Source::cluster},
+      if (one.state != State::loaded && !stopped.contains(one.name))
+        add({.name = one.name, .source = Report::Source::cluster},
             one.state == State::failed ? "failed" : "declined", one.reason);
     }
   });

@@ -106,6 +106,8 @@ Result<Json> body_of(const Options& options, const Strings& settings = {}) {
 Result<int> roll_out(const Daemon& daemon, const Options& options, const std::string& name,
                      const Result<Json>& begun) {
   if (!begun) return fail(begun.error());
+  if (const std::string change = text_at(*begun, "/Change"); !change.empty())
+    cli::say("Changing " + change + ".");
   return options.detach ? 0 : follow(daemon, name, text_at(*begun, "/Revision"));
 }
 
@@ -113,6 +115,10 @@ Result<int> roll_out(const Daemon& daemon, const Options& options, const std::st
 struct Builds {
   Status add(const std::string& path) {
     const Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+    if (!file && errno == ENOENT && !path.ends_with(".so"))
+      return fail(ErrorKind::invalid,
+                  "there is no file " + path +
+                      "; this command takes a driver's .so file, not a Docker plugin");
     if (!file) return fail_errno("can't read " + path);
     SKEP_TRY_ASSIGN(const host::PluginBuild build, host::read_build(file.get(), path));
     if (platforms.empty()) identity = build.identity;

@@ -7,7 +7,7 @@
 //   POST   /NAME/rollback   takes {"Skip"}
 //   DELETE /NAME?force=
 //
-// A change answers {"Revision"} as soon as its rollout has begun. GET describes the latest rollout: "Loaded" counts the
+// A change answers {"Revision", "Change"} as soon as its rollout has begun. GET describes the latest rollout: "Loaded" counts the
 // nodes that run it, and "Others" says why some don't. "Image" is the digest of a stored image, and without it the
 // files stay. "Settings" replaces the settings, and "Set" is a JSON merge patch for them. "Monitor" is in nanoseconds.
 // For the NAME `balancer`, "Version" is a balancer's name.
@@ -16,6 +16,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "core/base/text.hpp"
 #include "core/rules/plugins.hpp"
 #include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/handler/lookup.hpp"
@@ -76,19 +77,37 @@ Answer show_rollout(Context& context, const Request& request, Exchange&) {
   co_return Response::json(api::json_text(json));
 }
 
-// Fills in the release. What `body` leaves out comes from the last one that has reached all nodes, because a later
-// one may have failed for its settings. Throws on a field of the wrong type.
+// The release that a change builds on.
+model::PluginRelease latest_of(const model::InstalledPlugin* plugin) {
+  return !plugin ? model::PluginRelease() : plugin->next ? plugin->next : plugin->current;
+}
+
+// How `to` differs from `from`: "1.0 to 1.1, and the settings root". It shows no value.
+std::string difference(const model::PluginRelease& from, const model::PluginRelease& to) {
+  std::string text, keys;
+  if (!from || !to) return text;
+  if (from.version != to.version) text = from.version + " to " + to.version;
+  if (from.version == to.version && from.image != to.image) text = "another build of " + to.version;
+  if (from.image.empty()) return text;
+  nlohmann::json old = parse_json(from.settings), fresh = parse_json(to.settings), all = old;
+  all.update(fresh);
+  for (const auto& one : all.items()) {
+    if (old[one.key()] != fresh[one.key()]) model::append_item(keys, ", ", one.key());
+  }
+  if (!keys.empty()) model::append_item(text, ", and ", "the settings " + keys);
+  return text;
+}
+
+// Fills in the release. What `body` leaves out comes from the latest one, even if that has failed, so that a
+// mended file gets the settings that came with the broken one. Throws on a field of the wrong type.
 Status read_release(const model::Cluster& cluster, const nlohmann::json& body,
                     PluginChange& change) {
   model::PluginRelease& release = change.release;
   if (const model::InstalledPlugin* plugin = find_plugin(cluster, change.name)) {
-    release = plugin->current ? plugin->current
-                              : model::PluginRelease{.version = plugin->next.version,
-                                                     .image = plugin->next.image};
+    release = latest_of(plugin);
     change.kind = plugin->kind;
   } else if (!body.contains("Version")) {
-    return fail(ErrorKind::not_found,
-                "the cluster has no installed plugin " + change.name + "; see `skep plugin ls`");
+    return fail(not_installed(change.name));
   }
   release.image = body.value("Image", release.image);
   release.version = body.value("Version", release.version);
@@ -122,7 +141,12 @@ Result<PluginChange> read_change(const store::View& view, const Request& request
   try {
     change.force |= body.value("Force", false);
     for (const std::string& name : body.value("Skip", std::vector<std::string>())) {
-      SKEP_TRY_ASSIGN(const store::Row<model::Node> node, api::find_node(view, name));
+      // A node that has left and joined again has two rows.
+      auto node = view.first<model::Node>(
+          [&](const auto& one) { return one.description.hostname == name && !one.has_left(); });
+      if (!node) {
+        SKEP_TRY_ASSIGN(node, api::find_node(view, name));
+      }
       change.skipped.push_back(node->id);
     }
     if (action == Action::install) SKEP_TRY(read_release(*view.cluster(), body, change));
@@ -138,8 +162,15 @@ template <Action Wanted>
 Answer change(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, api::need_store(context));
   SKEP_CO_TRY_ASSIGN(const PluginChange asked, read_change(*store, request, Wanted));
+  const store::Row<model::Cluster> cluster = store->cluster();
+  const model::InstalledPlugin* plugin = find_plugin(*cluster, asked.name);
+  const model::PluginRelease after =
+      !plugin || Wanted == Action::install
+          ? asked.release
+          : release_for(*plugin, Wanted).value_or(model::PluginRelease());
   SKEP_CO_TRY(co_await context.control.write(request_for(asked)));
-  const nlohmann::json json = {{"Revision", std::to_string(asked.release.revision)}};
+  const nlohmann::json json = {{"Revision", std::to_string(asked.release.revision)},
+                               {"Change", difference(latest_of(plugin), after)}};
   co_return Response::json(api::json_text(json));
 }
 

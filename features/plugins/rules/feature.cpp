@@ -65,6 +65,17 @@ void assess_rollout(const store::View& view, const InstalledPlugin& plugin, mode
   }
 }
 
+status::Problem failure_of(const InstalledPlugin& plugin, const NodeCount& nodes) {
+  std::string advice = "see `skep plugin logs " + plugin.name + "`";
+  if (plugin.previous)
+    advice += fmt::format("; `skep plugin rollback {}` returns to {}", plugin.name,
+                          plugin.previous.image == plugin.current.image ? "its earlier settings"
+                                                                        : plugin.previous.version);
+  return {.subject = {"plugin", plugin.name, plugin.name},
+          .what = title_of(plugin, plugin.current) + " fails on " + nodes.text(),
+          .why = advice};
+}
+
 void assess_node(const model::Cluster& cluster, const Node& node, Problems& problems) {
   const std::string host = node.shown_name();
   const auto add = [&](const std::string& what, const std::string& why) {
@@ -102,6 +113,7 @@ std::string assess_drivers(const store::View& view, model::WallTime now, Problem
   const size_t problems_before = problems.size();
   std::map<std::string, std::map<std::string, NodeCount>> versions;  // by the driver's name
   std::map<std::string, NodeCount> balancers;
+  std::map<std::string, NodeCount> failing;  // by the name of an installed driver
   std::set<bool> tunnels;
   view.each_node([&](const store::Row<Node>& node) {
     if (!node->is_ready()) return;
@@ -109,6 +121,9 @@ std::string assess_drivers(const store::View& view, model::WallTime now, Problem
     for (const model::DriverReport& driver : node->description.drivers) {
       if (driver.source != model::DriverReport::Source::shipped && !driver.version.empty())
         versions[driver.name][driver.version].add(*node);
+      if (driver.source == model::DriverReport::Source::cluster &&
+          driver.health == model::DriverReport::Health::failing)
+        failing[driver.name].add(*node);
     }
     if (const model::DriverReport* balancer = model::balancer_of(*node)) {
       balancers[balancer->name].add(*node);
@@ -120,6 +135,8 @@ std::string assess_drivers(const store::View& view, model::WallTime now, Problem
     model::append_item(summary, ", ",
                        plugin.name + " " + (plugin.next ? plugin.next : plugin.current).version +
                            (plugin.next && plugin.failure.empty() ? " (rolling out)" : ""));
+    if (!plugin.next && failing.contains(plugin.name))
+      problems.push_back(failure_of(plugin, failing[plugin.name]));
     if (!plugin.next) continue;
     assess_rollout(view, plugin, now, problems);
     versions.erase(plugin.name);
@@ -160,6 +177,11 @@ std::vector<model::RestorePrerequisite> restore_plugins(const model::RestoreCont
   for (const InstalledPlugin& plugin : plugins) {
     model::PluginRelease release = plugin.current ? plugin.current : plugin.next;
     const bool is_choice = plugin.name == model::kBalancerChoice;
+    const auto has_loaded = [&](const Node& node) {
+      const model::PluginOutcome* outcome = outcome_of(node, plugin.name, release);
+      return outcome && outcome->state == model::PluginOutcome::State::loaded;
+    };
+    if (!plugin.current && !context.saved.first<Node>(has_loaded)) continue;
     if (is_choice && (!plugin.current || saved->id == own->id)) continue;
     if (const InstalledPlugin* present = find_plugin(*own, plugin.name);
         present && present->current) {

@@ -90,9 +90,20 @@ Status check_choice(const store::View& view, PluginChange& change) {
   return fail(
       ErrorKind::conflict,
       name +
-          " and the present balancer have different tunnels, so during the swap a published port "
-          "works "
-          "only at the nodes on the same side as one of its tasks; add --force to swap anyway");
+          " and the present balancer have different tunnels, so until all nodes have swapped, a "
+          "published "
+          "port can't reach the tasks of nodes that use the other one; add --force to swap anyway");
+}
+
+// The balancer that all nodes use, as a release to roll back to. None if they differ.
+model::PluginRelease present_choice(const store::View& view, const model::PluginRelease& next) {
+  std::set<std::string> names;
+  view.each_node([&](const store::Row<model::Node>& node) {
+    if (model::balancer_of(*node) && !node->has_left())
+      names.insert(model::balancer_of(*node)->name);
+  });
+  if (names.size() != 1) return {};
+  return {.revision = next.revision, .version = *names.begin(), .monitor = next.monitor};
 }
 
 Status check_release(const store::View& view, PluginChange& change) {
@@ -146,23 +157,17 @@ Status check_unused(const store::View& view, const InstalledPlugin& plugin, bool
            driver->source == model::DriverReport::Source::cluster;
   });
   if (!node || force) return {};
-  const char* const what = plugin.kind == DriverKind::volume    ? "has volumes on"
-                           : plugin.kind == DriverKind::network ? "has networks on"
-                                                                : "is the balancer of";
-  return fail(ErrorKind::conflict,
-              fmt::format("plugin {} {} {}; end that first, or run `skep plugin rm --force {}`, "
-                          "which deletes no data",
-                          plugin.name, what, node->shown_name(), plugin.name));
-}
-
-// The release that a request other than `install` rolls out; none if it removes the plugin.
-Result<model::PluginRelease> release_for(const InstalledPlugin& plugin, Action action) {
-  if (action == Action::remove) return model::PluginRelease();
-  if (action == Action::resume) return plugin.next ? plugin.next : plugin.current;
-  if (plugin.next) return plugin.current;
-  if (plugin.previous || plugin.name == model::kBalancerChoice) return plugin.previous;
-  return fail(ErrorKind::conflict,
-              "plugin " + plugin.name + " has no earlier version; `skep plugin rm` removes it");
+  const std::string host = node->shown_name();
+  const std::string what =
+      plugin.kind == DriverKind::volume
+          ? "has volumes on " + host + ", as `skep volume ls --all-nodes` shows; remove them"
+      : plugin.kind == DriverKind::network ? "has networks on " + host + "; remove them"
+                                           : "is the balancer of " + host + "; choose another";
+  return fail(
+      ErrorKind::conflict,
+      fmt::format(
+          "plugin {0} {1} first, or run `skep plugin rm --force {0}`, which deletes no data",
+          plugin.name, what));
 }
 
 // Stores `cluster`, without the images of the plugin `name` that none of its releases has.
@@ -185,14 +190,31 @@ const InstalledPlugin* find_plugin(const model::Cluster& cluster, const std::str
   return found == cluster.plugins.end() ? nullptr : &*found;
 }
 
+Result<model::PluginRelease> release_for(const InstalledPlugin& plugin, Action action) {
+  if (action == Action::remove) return model::PluginRelease();
+  if (action == Action::resume) return plugin.next ? plugin.next : plugin.current;
+  if (plugin.next && (plugin.current || !plugin.previous)) return plugin.current;
+  if (plugin.previous) return plugin.previous;
+  return fail(
+      ErrorKind::conflict,
+      plugin.name == model::kBalancerChoice
+          ? "there is no earlier balancer to return to; choose one with `skep plugin balancer`"
+          : "plugin " + plugin.name + " has no earlier version to return to; install one");
+}
+
+Error not_installed(const std::string& name) {
+  return {ErrorKind::not_found,
+          model::is_among(name, model::kShippedDrivers)
+              ? name + " is one of skep's own drivers, whose settings are in each node's skepd.toml"
+              : "the cluster has no installed plugin " + name + "; see `skep plugin ls`"};
+}
+
 Status change_plugin(store::Draft& draft, PluginChange change) {
   model::Cluster cluster = *draft.cluster();
   auto plugin = std::ranges::lower_bound(cluster.plugins, change.name, {}, &InstalledPlugin::name);
   const bool exists = plugin != cluster.plugins.end() && plugin->name == change.name;
   if (change.action != Action::install) {
-    if (!exists)
-      return fail(ErrorKind::not_found,
-                  "the cluster has no installed plugin " + change.name + "; see `skep plugin ls`");
+    if (!exists) return fail(not_installed(change.name));
     const uint64_t revision = change.release.revision;
     SKEP_TRY_ASSIGN(change.release, release_for(*plugin, change.action));
     if (!change.release) {
@@ -218,6 +240,8 @@ Status change_plugin(store::Draft& draft, PluginChange change) {
   if (!exists) plugin = cluster.plugins.insert(plugin, {change.name, change.kind});
   *plugin = {change.name, change.kind, plugin->current, plugin->previous, change.release};
   plugin->skipped = change.skipped;
+  if (!exists && change.name == model::kBalancerChoice)
+    plugin->previous = present_choice(draft, change.release);
   put_without_unused_images(draft, std::move(cluster), change.name);
   return {};
 }

@@ -13,6 +13,12 @@ inline constexpr size_t kSettingsBytesMax = 8 << 10;
 // The installed plugin of this name, or null. Points into `cluster`.
 const model::InstalledPlugin* find_plugin(const model::Cluster& cluster, const std::string& name);
 
+// The release that an action other than `install` rolls out; none if it removes the plugin. Errors: conflict.
+Result<model::PluginRelease> release_for(const model::InstalledPlugin& plugin,
+                                         model::PluginChange::Action action);
+// The error for a name that find_plugin() doesn't find.
+Error not_installed(const std::string& name);
+
 // Carries out `change`. A new rollout replaces an unfinished one. Errors: invalid; not_found; conflict if the
 // plugin is in use, or the change would need `force`; exhausted.
 Status change_plugin(store::Draft& draft, model::PluginChange change);

@@ -42,8 +42,11 @@ void advance(const store::View& view, InstalledPlugin& plugin, model::WallTime n
     return is_over = false;
   });
   if (!is_over) return;
-  const model::PluginRelease& previous =
-      plugin.next.runs_like(plugin.current) ? plugin.previous : plugin.current;
+  model::PluginRelease previous = plugin.previous;
+  if (plugin.current &&
+      !plugin.next.runs_like(plugin.current))  // a second rollback mustn't undo the first
+    previous = plugin.next.runs_like(previous) ? model::PluginRelease() : plugin.current;
+  if (previous.runs_like(plugin.next)) previous = {};
   plugin = {.name = plugin.name,
             .kind = plugin.kind,
             .current = plugin.next,

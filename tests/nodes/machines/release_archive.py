@@ -133,7 +133,7 @@ def test_a_driver_is_written_with_the_sdks_archive_alone(tmp_path):
     run("tar", "-xf", file, "-C", tmp_path)
     run("sh", "-ec", "skep plugin new volume my-disk --lang c; cd my-disk; cmake --workflow --preset driver; "
         "skep plugin test build/my-disk.so", cwd=tmp_path, env={"PATH": f"{tmp_path}/skep-sdk/bin:{os.environ['PATH']}"})
-    for page in (tmp_path / "skep-sdk").rglob("drivers/*.md"):
+    for page in (tmp_path / "skep-sdk").rglob("*.md"):
         for link in re.findall(r"\]\((?!http|#)([^)#]+)", page.read_text()):
             assert (page.parent / link).exists(), page
     assert "skep-plugin-test" not in run("tar", "-tf", archive())

@@ -39,10 +39,12 @@ def test_a_driver_is_installed_upgraded_rolled_back_and_removed(cluster):
     node1.skep("plugin install --monitor 3s", disk(CRASHES_SOON), fails=r"6.0.3 has failed on node\d: its process was lost.*Alarm")
     eventually(lambda: versions(cluster), ["2.0.0"] * 3)
     assert problems() == Matching("^the rollout of plugin fake-disk 6.0.3 has stopped at node")
+    assert node1.skep("plugin ls") == Matching(r"^fake-disk +6.0.3 +volume +cluster +node. +failed: its process")
     node1.skep("plugin rollback fake-disk")
     eventually(problems, "")
-    node1.skep("plugin rollback fake-disk")
+    assert node1.skep("plugin rollback fake-disk").startswith("Changing 2.0.0 to 1.0.0.")
     assert versions(cluster) == ["1.0.0"] * 3
+    node1.skep("plugin rollback fake-disk", fails="no earlier version")
     assert node1.task_states() == tasks
 
     node1.skep("plugin rm fake-disk", fails="is used by service db")
@@ -71,7 +73,8 @@ def test_bad_input_gets_one_sentence_and_every_task_goes_on(cluster, tmp_path):
                            ([disk(), disk("2.0.0")], "another driver or version"), ([disk(), disk()], "two files are for")):
         assert install(*words, fails=message).count("\n") == 0
     assert problems() == "" and len(node1.skep("image ls --cluster -q").split()) == 1
-    for words, message in (([disk(), "colour=red"], "config_rejected.*colour"), ([disk(CRASHES_AT_ONCE)], "signal 6"),
+    for words, message in (([disk(), "colour=red"], "'colour' is unknown .known: child, "),
+                           ([disk(), "shelf=another"], "doesn't find the existing volume rows"), ([disk(CRASHES_AT_ONCE)], "signal 6"),
                            ([disk(HANGS)], "init_timed_out"), ([disk(REFUSES_HANDLES)], "can't take over rows")):
         install(*words, fails=message)
         node1.skep("plugin rollback fake-disk")
@@ -87,7 +90,8 @@ def test_bad_input_gets_one_sentence_and_every_task_goes_on(cluster, tmp_path):
 def test_a_nodes_own_configuration_is_the_last_word(cluster):
     texts = {node: node.config.read_text() for node in (node2, node3)}
     node2.configure("plugins.fake-disk.config", 'greeting = "mine"')
-    node2.skep("plugin reload fake-disk")
+    node2.skep("plugin reload")
+    assert state(node2, "fake-disk")["config"] == {"greeting": "mine"}
     node3.configure("", "cluster_plugins = false")
     told = install(disk(name="fake-tape"), "greeting=ours")
     assert told.endswith(f"2 nodes run plugin fake-tape 1.0.0.\n{node3.name} doesn't: its skepd.toml has cluster_plugins = false.")
@@ -106,12 +110,18 @@ def test_a_nodes_own_configuration_is_the_last_word(cluster):
 @after(test_bad_input_gets_one_sentence_and_every_task_goes_on)
 def test_a_node_starts_its_drivers_without_a_manager_and_catches_up_when_it_returns(cluster):
     install(disk("2.0.0"))
+    node1.skep(f"plugin set {QUICKLY} fake-disk greeting=again")
+    newest = disk("2.0.0").read_bytes()
+    (file,) = (one for one in node2.folder.glob("data/installed-plugins/*/*") if one.read_bytes() == newest)
+    file.write_bytes(b"damaged")
+    eventually(problems, Matching("its file is damaged"))
+    node2.skep("plugin reload")
+    eventually(problems, "")
+
     node1.playground("kill")
     node2.restart("crash")
     eventually(lambda: versions([node2]), ["2.0.0"])
     node2.playground("kill")
-    newest = disk("2.0.0").read_bytes()
-    (file,) = (one for one in node2.folder.glob("data/installed-plugins/*/*") if one.read_bytes() == newest)
     file.write_bytes(b"damaged")
     node2.playground("start")
     assert versions([node2]) == ["1.0.0"]
@@ -148,11 +158,35 @@ def test_a_network_driver_and_a_balancer_come_and_go(cluster):
     node2.restart()
     assert [eventually(lambda: balancer(node), "lb-null") for node in cluster]
     node1.skep("plugin rm --force lb-null", fails="as its balancer")
-    node1.skep("plugin rollback balancer")
+    assert node1.skep("plugin rollback balancer").endswith("3 nodes run the balancer lb-ebpf.")
     eventually(lambda: node1.skep("plugin rm lb-null"))
     eventually(lambda: versions(cluster, "lb-null") + versions(cluster, "fake-tunnels"), [None] * 6)
     assert {balancer(node) for node in cluster} == {"lb-ebpf"}
     eventually(problems, "")
+
+
+@pytest.mark.endurance
+def test_a_mended_command_builds_on_the_failed_one(new_cluster):
+    new_cluster(1)
+    install(disk(CRASHES_AT_ONCE), "greeting=hi", fails="signal 6")
+    install(disk())
+    install(disk("2.0.0"), "max_volumes=many", fails="/max_volumes: its value must fit")
+    assert node1.skep(f"plugin set {QUICKLY} fake-disk max_volumes=4").startswith("Changing the settings max_volumes.")
+    assert (versions([node1]), state(node1, "fake-disk")["config"]) == (["2.0.0"], {"greeting": "hi", "max_volumes": 4})
+    assert state(node1, "fake-disk")["restarts"] == 0
+
+
+@pytest.mark.endurance
+def test_a_volume_is_guarded_also_while_the_old_version_is_dead_or_gone(new_cluster):
+    new_cluster(1)
+    install(disk())
+    node1.docker("volume create -d fake-disk kept")
+    install(disk(CRASHES_SOON))
+    eventually(problems, Matching("plugin fake-disk 6.0.3 fails on node1: .*rollback fake-disk` returns to 1.0.0"))
+    install(disk(REFUSES_HANDLES), fails="can't take over kept")
+    node1.skep("plugin rm --force fake-disk")
+    eventually(lambda: versions([node1]), [None])
+    install(disk(REFUSES_HANDLES), fails="can't take over kept")
 
 
 @pytest.mark.endurance

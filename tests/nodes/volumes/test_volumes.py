@@ -187,7 +187,7 @@ def test_an_empty_volume_gets_what_the_image_has_there_once():
 
 def test_what_cannot_be_mounted_says_why():
     for mount, error in (
-            ("src=far,volume-driver=ceph", r"^Pending .*no suitable node \(missing plugin on 2 nodes\)"),
+            ("src=far,volume-driver=ceph", r"^Pending .*no suitable node \(missing plugin ceph on 2 nodes\)"),
             ("src=typo,volume-opt=no-such-option=1", "^Rejected .*create typo: driver local: .*no-such-option"),
             ("type=bind,src=/no/such", 'invalid mount config for type "bind": bind source path does not exist: /no/such')):
         node1.docker(f"service create -d --name bad --restart-condition none --mount dst=/a,{mount} {HTTPD}")

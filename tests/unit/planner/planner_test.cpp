@@ -515,7 +515,7 @@ TEST_CASE("a task waits for a node that has its volume drivers") {
   const model::ServiceId db = world.create(spec);
   CHECK(wanted_in_slot(world, db, 1)->status.state == TaskState::pending);
   CHECK(wanted_in_slot(world, db, 1)->status.error() ==
-        "no suitable node (missing plugin on 3 nodes)");
+        "no suitable node (missing plugin nfs on 3 nodes)");
   for (const auto& [type, name, placed] :
        {std::tuple{"Network", "nfs", false}, std::tuple{"Volume", "nfs:latest", true}}) {
     const decltype(model::NodeDescription::plugins) plugins = {{type, name}};

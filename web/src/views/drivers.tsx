@@ -5,6 +5,7 @@ import { refusal } from "../api/client";
 import { useGet } from "../api/hooks";
 import type { Node } from "../api/types";
 import { clock, count, printable } from "../format";
+import type { Tone } from "../model";
 import { Badge, Empty, Heading, Loaded } from "../parts/basics";
 import { EachNode, useNodeGet } from "../parts/each_node";
 import { Table } from "../parts/lists";
@@ -22,6 +23,7 @@ type Group = Record<"Name" | "Version" | "Source" | "Health" | "Reason", string>
 type Reported = { Description?: { Engine?: { Plugins?: { Type: string; Name: string }[] } } };
 
 const LINES_SHOWN = 50;
+const TONES: Record<string, Tone> = { ready: "ok", failing: "critical", failed: "critical", unavailable: "idle", declined: "idle" };
 
 function state(driver: Driver) {
   if (driver.state !== "serving") return <Badge tone="critical" text={driver.state} />;
@@ -43,7 +45,7 @@ const Summary = () => (
             </>
           ),
           State: ({ Health }) => (
-            <Badge tone={Health === "ready" ? "ok" : Health.startsWith("fail") ? "critical" : "warning"} text={Health} />
+            <Badge tone={TONES[Health] ?? "warning"} text={Health} />
           ),
           Nodes: ({ IsOnAll, Count, Nodes }) =>
             IsOnAll ? "all" : printable(Nodes.join(", ")) + (Count > Nodes.length ? ` and ${Count - Nodes.length} more` : ""),

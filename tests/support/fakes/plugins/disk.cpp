@@ -23,7 +23,7 @@ bool has_fault(char number) {
 constexpr const char* kConfigSchema = R"({
   "type": "object", "additionalProperties": false,
   "properties": {"max_volumes": {"type": "integer"}, "greeting": {"type": "string"}, "child": {"type": "boolean"},
-                 "password": {"type": "string", "secret": true}}
+                 "shelf": {"type": "string"}, "password": {"type": "string", "secret": true}}
 })";
 constexpr const char* kOptionsSchema =
     R"({"type": "object", "additionalProperties": false, "properties": {"size": {"type": "string"}}})";
@@ -35,7 +35,8 @@ class Disk final : public VolumeDriver {
     while (has_fault('2')) pause();
   }
   void configure(const Fields& config, const Place& place) override {
-    root_ = place.data_dir;
+    root_ = fs::path(place.data_dir) / config.text("shelf", "");
+    fs::create_directories(root_);
     max_volumes_ = config.integer("max_volumes", 100);
     std::printf("%s\n", config.text("greeting", "hello").c_str());
     if (has_fault('3')) alarm(1);
