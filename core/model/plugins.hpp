@@ -42,9 +42,9 @@ struct PluginRelease {
 struct InstalledPlugin {
   std::string name{};  // the id in its ELF note
   DriverKind kind = DriverKind::other;
-  PluginRelease current{};   // of the last complete rollout
-  PluginRelease previous{};  // for a rollback
-  PluginRelease next{};      // of a rollout that is under way, or has stopped
+  PluginRelease current{};               // of the last complete rollout
+  std::vector<PluginRelease> earlier{};  // for rollbacks, oldest first
+  PluginRelease next{};                  // of a rollout that is under way, or has stopped
   // The node that is trying `next`. Nodes take turns in the order of their ids.
   NodeId turn{};
   WallTime turn_since{};

@@ -57,9 +57,12 @@ std::map<std::string, std::string> used_images(const store::View& view, ImageUse
     }
   });
   for (const model::InstalledPlugin& plugin : view.cluster()->plugins) {
-    for (const model::PluginRelease* release : {&plugin.current, &plugin.next, &plugin.previous}) {
-      if (!release->image.empty())
-        used.emplace(model::plugin_image_name(plugin.name) + "@" + release->image,
+    std::vector<model::PluginRelease> releases = {plugin.current, plugin.next};
+    if (use == ImageUse::present_or_rollback)
+      releases.insert(releases.end(), plugin.earlier.begin(), plugin.earlier.end());
+    for (const model::PluginRelease& release : releases) {
+      if (!release.image.empty())
+        used.emplace(model::plugin_image_name(plugin.name) + "@" + release.image,
                      "plugin " + plugin.name);
     }
   }

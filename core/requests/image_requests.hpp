@@ -57,7 +57,7 @@ Status add_stored_image(store::Draft& draft, const model::StoredImage& image);
 // Selects which references to a stored image prevent the image's removal.
 enum class ImageUse : uint8_t {
   present,              // a service's spec, a task that hasn't ended, or an installed plugin
-  present_or_rollback,  // also the spec that a rollback would return to
+  present_or_rollback,  // also what a rollback would return to
 };
 
 // Removes all builds of NAME, or only the build NAME@DIGEST. Errors: invalid, not_found, conflict

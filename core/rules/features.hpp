@@ -81,6 +81,7 @@ struct RestorePrerequisite {
   FeatureRequest request{};
   // Whether the request has had its effect yet. An error means that it won't.
   std::function<Result<bool>(const store::View&)> is_met{};
+  std::string network_driver{};  // one that exists once it is met
 };
 
 struct FeatureRules {

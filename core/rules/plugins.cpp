@@ -28,6 +28,10 @@ std::string network_driver_name(const std::string& plugin) {
   return plugin.starts_with("net-") ? plugin.substr(4) : plugin;
 }
 
+std::string served_name(DriverKind kind, const std::string& plugin) {
+  return kind == DriverKind::network ? network_driver_name(plugin) : plugin;
+}
+
 std::string plugin_image_name(const std::string& plugin) {
   return std::string(kSystemPrefix) + "/" + plugin + "-plugin";
 }

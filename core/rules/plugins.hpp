@@ -27,6 +27,8 @@ DriverKind driver_kind(const std::vector<std::string>& interfaces);
 bool is_plugin_name(std::string_view name);
 // The name under which `network create --driver` knows a plugin by default: "foo" for "net-foo".
 std::string network_driver_name(const std::string& plugin);
+// The name under which users know a driver of this kind with the id `plugin`.
+std::string served_name(DriverKind kind, const std::string& plugin);
 // The name of the stored image that carries a plugin's files, without a tag.
 std::string plugin_image_name(const std::string& plugin);
 

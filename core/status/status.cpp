@@ -314,8 +314,9 @@ class Assessment {
          {},
          "no reachable manager has the stored image " + *names.begin() +
              (names.size() > 1 ? fmt::format(" and {} more", names.size() - 1) : ""),
-         "a node that lacks it can't start its tasks; push or deploy it again, or remove it with "
-         "`skep image rm --cluster`"});
+         "a node that lacks it can't start its tasks; push or deploy it again, or for a driver "
+         "repeat "
+         "`skep plugin install`, or remove it with `skep image rm --cluster`"});
   }
 
   std::string networks() {

@@ -79,7 +79,7 @@ class DriverProcess final : public Callee,
   base::MonoTime begun() const { return begun_; }
 
   // The objects that the driver hasn't restored because it refuses their handles (precondition) or doesn't
-  // find them (not_found), by id.
+  // find their data (not_found), by id.
   std::map<std::string, Error> failed_objects;
 
  private:

@@ -9,6 +9,7 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "core/base/text.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/folders.hpp"
 #include "daemon/drivers/client.hpp"
@@ -79,10 +80,13 @@ Status check_config(const PluginConfig& config, const std::string& schema) {
                                                  "can't be used ({}); its author must fix it",
                                                  config.path, fits.error().message));
   }
-  const std::string remedy =
-      config.installed
-          ? "`skep plugin set " + config.name + "` changes a setting, and KEY=null removes one"
-          : "fix [plugins." + config.name + ".config] in skepd.toml";
+  std::string remedy;
+  if (!config.installed || config.is_overridden)
+    remedy = "fix [plugins." + config.name + ".config] in skepd.toml";
+  if (config.installed)
+    model::append_item(remedy, ", or ",
+                       "run `skep plugin set " + config.name +
+                           "` with KEY=VALUE, or with KEY=null to remove a setting");
   return fail(ErrorKind::invalid, "config_rejected: " + fits.error().message + "; " + remedy);
 }
 

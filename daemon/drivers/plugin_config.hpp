@@ -28,8 +28,9 @@ struct PluginConfig {
   // Where the driver runs. By default, the runtime, network and balancer drivers that come with
   // skep (`shipped`) run inside skepd, and every other driver runs in a separate process.
   std::optional<Isolation> isolation;
-  bool shipped = false;    // is in the folder of skep's own plugins
-  bool installed = false;  // has come from the managers, and is in skepd's data
+  bool shipped = false;        // is in the folder of skep's own plugins
+  bool installed = false;      // has come from the managers, and is in skepd's data
+  bool is_overridden = false;  // installed, and skepd.toml has settings for it
   // A reload goes ahead even if the driver doesn't restore objects that the running one has.
   bool is_fallback = false;
   // Load the file itself instead of an in-memory copy, so that a debugger finds its symbols.

@@ -22,6 +22,7 @@ struct RestorePlan {
     std::string id;
     std::string handle;       // JSON text from the driver
     std::string more = "{}";  // a JSON object with extra request fields ("holders")
+    bool holds_data = false;  // a new version of the driver must find it
   };
   std::vector<Object> objects;
   // The ids of all objects that the driver must keep. That includes objects for which the driver

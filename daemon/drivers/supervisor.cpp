@@ -114,10 +114,14 @@ asio::awaitable<Status> Supervisor::restore(ProcessPtr process) {
     asked = source_number_;
     RestorePlan plan = source_();
     const OnRestored told = plan.told ? while_source_current(asked, std::move(plan.told)) : nullptr;
-    plan.told = [told, process](const std::string& id, const Status& outcome) {
+    std::set<std::string> with_data;
+    for (const RestorePlan::Object& object : plan.objects) {
+      if (object.holds_data) with_data.insert(object.id);
+    }
+    plan.told = [told, process, with_data](const std::string& id, const Status& outcome) {
       process->failed_objects.erase(id);
       if (!outcome && (outcome.error().kind == ErrorKind::precondition ||
-                       outcome.error().kind == ErrorKind::not_found))
+                       (outcome.error().kind == ErrorKind::not_found && with_data.contains(id))))
         process->failed_objects.emplace(id, outcome.error());
       if (told) told(id, outcome);
     };
@@ -138,20 +142,17 @@ Supervisor::OnRestored Supervisor::while_source_current(uint64_t number, OnResto
   };
 }
 
-// Fails if objects that have worked would stop working in the process `fresh`. Other kinds of objects than
-// volumes are made again when they are missing. A volume may really be gone, so it counts only while the old
-// process is there to remove it.
+// Fails if objects that have worked would stop working in the process `fresh`.
 Status Supervisor::check_objects(const DriverProcess& fresh) const {
-  const bool guards_data =
-      process_ && model::driver_kind(program_->identity.interfaces) == model::DriverKind::volume;
   for (const auto& [id, error] : fresh.failed_objects) {
     if (failed_objects_.contains(id)) continue;
     if (error.kind == ErrorKind::precondition)
       return fail(error.within("it can't take over " + id));
-    if (guards_data)
-      return fail(ErrorKind::precondition, "it doesn't find the existing volume " + id + " (" +
-                                               error.message +
-                                               "); if that is really gone, remove it first");
+    return fail(
+        ErrorKind::precondition,
+        fmt::format("it doesn't find the existing volume {0} ({1}); if that is really gone, "
+                    "run `skep volume rm --force {0}` on this node",
+                    id, error.message));
   }
   return {};
 }

@@ -42,12 +42,14 @@ drivers::PluginConfig HeldPlugins::config_of(const std::string& name, const Held
   base::PluginSection section =
       own == config.cluster_plugin_sections.end() ? base::PluginSection{name} : own->second.value();
   nlohmann::json settings = parse_json(release.settings);
-  settings.merge_patch(parse_json(section.config_json));
+  const nlohmann::json overrides = parse_json(section.config_json);
+  settings.merge_patch(overrides);
   section.config_json = settings.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
   section.sha256 = model::split(release.file, ':').back();
   section.path = folder() + "/" + model::split(release.image, ':').back() + "/" + section.sha256;
   drivers::PluginConfig plugin = plugin_config(section);
   plugin.installed = true;
+  plugin.is_overridden = !overrides.empty();
   return plugin;
 }
 

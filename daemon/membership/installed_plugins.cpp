@@ -112,7 +112,15 @@ std::string InstalledPlugins::why_not(const model::PluginOrder& order) const {
   for (const drivers::DriverState& other : drivers_->states()) {
     if (other.name == name ? other.id != name && !other.refused : other.id == name)
       return "it has the driver " + other.name + " of its own";
+    if (!other.installed && !other.shipped && other.name != name &&
+        model::driver_kind(other.interfaces) == order.kind &&
+        model::served_name(order.kind, other.name) == model::served_name(order.kind, name))
+      return "its own driver " + other.name + " goes by the same name";
   }
+  const auto named = config_.network_drivers.find(model::network_driver_name(name));
+  if (order.kind == model::DriverKind::network && named != config_.network_drivers.end() &&
+      named->second != name)
+    return "its skepd.toml gives the name " + named->first + " to " + named->second;
   return {};
 }
 
@@ -206,10 +214,17 @@ asio::awaitable<Result<HeldRelease>> InstalledPlugins::download(model::PluginOrd
   co_return release;
 }
 
+// Succeeds once the wanted balancer carries the traffic. If the old one is dead and can't be released yet, the
+// node reports its frozen rules.
+asio::awaitable<Status> InstalledPlugins::swap_balancer() {
+  const Status swapped = co_await drivers_->reload_balancers();
+  co_return !swapped && swapped.error().kind == ErrorKind::conflict ? Status() : swapped;
+}
+
 // Makes `release` the one that runs. Requires: it is held_'s current one.
 asio::awaitable<Status> InstalledPlugins::load(std::string name, HeldRelease release,
                                                bool is_fallback) {
-  if (name == model::kBalancerChoice) co_return co_await drivers_->reload_balancers();
+  if (name == model::kBalancerChoice) co_return co_await swap_balancer();
   drivers::PluginConfig config = held_.config_of(name, release, config_);
   config.is_fallback = is_fallback;
   co_return co_await drivers_->apply(std::move(config));
@@ -307,7 +322,7 @@ asio::awaitable<Status> InstalledPlugins::try_release(model::PluginOrder order,
 asio::awaitable<Status> InstalledPlugins::unload(std::string name) {
   const std::optional<drivers::DriverState> state = drivers_->state(name);
   if (state && state->installed && !config_.plugins.contains(name)) {
-    if (drivers_->lb_choice().name == name) SKEP_CO_TRY(co_await drivers_->reload_balancers());
+    if (drivers_->lb_choice().name == name) SKEP_CO_TRY(co_await swap_balancer());
     const Result<drivers::Plugin*> plugin = drivers_->plugin(name);
     if (drivers_->lb_choice().name == name || (plugin && agent_->use_of(**plugin).is_busy))
       co_return fail(ErrorKind::busy,
@@ -315,7 +330,7 @@ asio::awaitable<Status> InstalledPlugins::unload(std::string name) {
     co_await drivers_->remove(name);
   }
   if (held_.by_name.erase(name) > 0 && name == model::kBalancerChoice)
-    co_return co_await drivers_->reload_balancers();
+    co_return co_await swap_balancer();
   co_return Status();
 }
 

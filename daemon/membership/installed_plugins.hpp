@@ -54,6 +54,7 @@ class InstalledPlugins {
   bool runs(const std::string& name) const;
   asio::awaitable<Result<HeldRelease>> download(model::PluginOrder order);
   asio::awaitable<Status> try_release(model::PluginOrder order, HeldRelease release);
+  asio::awaitable<Status> swap_balancer();
   asio::awaitable<Status> load(std::string name, HeldRelease release, bool is_fallback);
   Status check_health(const std::string& name, uint64_t restarts) const;
   Status check_successor(const std::optional<drivers::DriverState>& old,

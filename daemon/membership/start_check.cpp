@@ -54,6 +54,11 @@ asio::awaitable<Status> check_drivers(base::Config config, std::function<void(st
     if (line) say(*line);
     if (!line) model::append_item(errors, "; ", line.error().message);
   }
+  for (const auto& [name, section] : config.cluster_plugin_sections) {
+    if (std::ranges::count(plugins, name, &drivers::PluginConfig::name) == 0)
+      say(section ? "WARNING: [plugins." + name + "] has no path, and no such plugin is installed"
+                  : "plugin " + name + " is disabled");
+  }
   co_return errors.empty() ? Status() : fail(ErrorKind::invalid, errors);
 }
 

@@ -155,6 +155,7 @@ void fields(auto& field, Is<RestoreWish> auto& value) {
   field("Substitutes", value.substitutes);
   field("AllowEmpty", value.allow_empty);
   field("Failed", value.failed);
+  field("DryRun", value.is_dry_run);
 }
 
 void fields(auto& field, Is<Target> auto& value) {

@@ -99,8 +99,11 @@ Status JsonSchema::check_settings(const json& settings) const {
                          !source.contains("patternProperties");
   for (const auto& [key, value] : settings.items()) {
     if (rules.contains(key)) {
-      const Result<JsonSchema> rule = compile(rules[key]);
-      const std::string text = rules[key].dump(-1, ' ', false, json::error_handler_t::replace);
+      json shown = rules[key];
+      if (!shown.is_object() || shown.contains("properties")) continue;  // check() points into it
+      shown.erase("description");
+      const Result<JsonSchema> rule = compile(shown);
+      const std::string text = shown.dump(-1, ' ', false, json::error_handler_t::replace);
       if (rule && !rule->check(value) && text.size() <= kRuleBytesMax)
         return fail(ErrorKind::invalid, "/" + key + ": its value must fit " + text);
     } else if (is_closed) {

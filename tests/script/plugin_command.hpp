@@ -1,12 +1,12 @@
 // The command of transcripts that plays the administrator and the nodes of one installed volume driver, "disk".
 //
-//   plugin install VERSION [skip N] | resume [skip N] | rollback | rm [force]
+//   plugin install VERSION [skip N] [as NAME] | set SETTINGS | resume [skip N] | rollback | rm [force]
 //   plugin loads N | fails N     the node answers its order
 //   plugin dies N | uses N       later, it reports that the driver keeps dying, or has volumes
 //   plugin freeze N | thaw N     it reports whether its balancer's rules are frozen
 //   plugin orders                changes nothing
 //
-// Each answers with the nodes' orders. "keep" tells a node to keep any version that it runs.
+// `as` installs a network driver of that name instead. Each answers with the nodes' orders. "keep" tells a node to keep any version that it runs.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -27,8 +27,8 @@ class PluginScript {
   std::string run(test::World& world, std::istream& words) {
     std::string verb, text;
     words >> verb;
-    if (const auto action = kActions.find(verb); action != kActions.end()) {
-      if (const Status done = request(world, action->second, words); !done)
+    if (kActions.contains(verb)) {
+      if (const Status done = request(world, verb, words); !done)
         return "error: " + done.error().message + "\n";
     } else if (size_t number = 0; words >> number) {
       world.edit(world.node(number - 1),
@@ -37,7 +37,7 @@ class PluginScript {
     for (size_t index = 0; index < world.nodes(); ++index) {
       for (const model::PluginOrder& order :
            model::plugin_orders(*world.store().cluster(), world.node(index))) {
-        const std::string& version = order.release.version;
+        const std::string version = order.release.version + order.release.settings;
         text += fmt::format("{}: {}\n", index + 1,
                             !order.keeps      ? version
                             : version.empty() ? "keep"
@@ -50,14 +50,25 @@ class PluginScript {
  private:
   using Action = model::PluginChange::Action;
   static inline const std::map<std::string, Action> kActions = {{"install", Action::install},
+                                                                {"set", Action::install},
                                                                 {"resume", Action::resume},
                                                                 {"rollback", Action::roll_back},
                                                                 {"rm", Action::remove}};
 
-  Status request(test::World& world, Action action, std::istream& words) {
-    model::PluginChange change{action, "disk", model::DriverKind::volume, {++revision_}};
-    if (action == Action::install) {
-      words >> change.release.version;
+  Status request(test::World& world, const std::string& verb, std::istream& words) {
+    model::PluginChange change{kActions.at(verb), "disk", model::DriverKind::volume};
+    if (verb == "set")
+      change.release = plugins::find_plugin(*world.store().cluster(), "disk")->current;
+    if (verb == "set") words >> change.release.settings;
+    if (verb == "install") words >> change.release.version;
+    change.release.revision = ++revision_;
+    for (std::string word; words >> word;) {
+      change.force |= word == "force";
+      if (word == "as" && words >> change.name) change.kind = model::DriverKind::network;
+      if (size_t number = 0; word == "skip" && words >> number)
+        change.skipped.push_back(world.node(number - 1));
+    }
+    if (verb == "install") {
       change.release.image = fmt::format("sha256:{:064}", revision_);
       world.edit(world.store().cluster()->id, [&](model::Cluster& cluster) {
         cluster.images.push_back(
@@ -65,11 +76,6 @@ class PluginScript {
              .digest = change.release.image,
              .platforms = {{"amd64"}}});
       });
-    }
-    for (std::string word; words >> word;) {
-      change.force |= word == "force";
-      if (size_t number = 0; word == "skip" && words >> number)
-        change.skipped.push_back(world.node(number - 1));
     }
     return world.ask(plugins::apply_request, plugins::request_for(change).data, world.ids(),
                      world.now());

@@ -55,7 +55,7 @@ void fields(auto& visit, Is<model::InstalledPlugin> auto& value) {
   SKEP_FIELD(name);
   SKEP_FIELD(kind);
   SKEP_FIELD(current);
-  SKEP_FIELD(previous);
+  SKEP_FIELD(earlier);
   SKEP_FIELD(next);
   visit(OrNone{value.turn}, SKEP_WIRE(turn));
   SKEP_FIELD_AS(turn_since, turn_since_unix_ns);

@@ -13,6 +13,7 @@
 #include "daemon/agent/volumes/archive_process.hpp"
 #include "daemon/agent/volumes/volumes.hpp"
 #include "daemon/base/log.hpp"
+#include "daemon/drivers/plugin.hpp"
 
 namespace skep::agent {
 namespace {
@@ -256,13 +257,21 @@ asio::awaitable<Status> NodeVolumes::remove(std::string name, bool force) {
     co_return fail(ErrorKind::conflict, "remove " + name + ": it is a cluster volume, and in use");
   SKEP_CO_TRY(in_use());
   const Result<Driver*> owner = drivers_.find(stored->driver);
-  if (!owner && force) {
+  // Nobody can remove its data then. Forgetting it is the way out if it blocks the driver's upgrade.
+  const drivers::Plugin* plugin = owner ? (*owner)->named.driver->plugin() : nullptr;
+  const bool is_dead = plugin && plugin->config().installed &&
+                       plugin->report().state == drivers::RunState::unhealthy;
+  if ((!owner || is_dead) && force) {
     const StoredVolume row = *stored;
     SKEP_CO_TRY(table_.forget(name));
     publish_event(row, "destroy", {});
     co_return Status();
   }
-  if (!owner) co_return fail(owner.error().within("remove " + name));
+  if (!owner) {
+    co_return fail(owner.error().kind,
+                   "remove " + name + ": " + owner.error().message +
+                       "; install it again, or add --force to forget the volume and keep its data");
+  }
   const Status back = co_await drivers_.ready(**owner, name);
   if (!back) co_return fail(back.error().within("remove " + name));
   SKEP_CO_TRY(in_use());

@@ -99,6 +99,12 @@ Result<JobReport> request_job(const cli::Daemon& daemon, const JobRequest& reque
   if (request.repository.location.empty() && request.action != Action::init) {
     SKEP_TRY_ASSIGN(const Settings settings, read_settings(daemon));
     if (settings.folder_node) manager.node = settings.folder_node.str();
+    const Result<cli::Json> node =
+        settings.folder_node ? daemon.get("/nodes/" + *manager.node) : cli::Json();
+    if (!node && node.error().kind == ErrorKind::not_found)
+      return fail(
+          ErrorKind::not_found,
+          "the repository is a folder on a node that has left; run `skep backup init` again");
   }
   std::string result, lines;
   model::WallTime printed_at = cli::now();

@@ -68,7 +68,13 @@ Result<Merge> plan_merge(std::string_view body, const store::View& view, model::
 
 asio::awaitable<Status> meet(api::Context& context, model::RestorePrerequisite step) {
   constexpr std::chrono::milliseconds kPollPause{200};
-  if (step.image) SKEP_CO_TRY(co_await context.control.push_image(*step.image, std::nullopt));
+  if (step.image) {
+    const Result<model::StoredImage> pushed =
+        co_await context.control.push_image(*step.image, std::nullopt);
+    if (!pushed && pushed.error().kind == ErrorKind::not_found)
+      co_return fail(ErrorKind::not_found, "the backup lacks its data; install it yourself");
+    if (!pushed) co_return fail(pushed.error());
+  }
   SKEP_CO_TRY(co_await context.control.write(step.request));
   SKEP_CO_TRY(co_await context.control.fresh());
   for (;;) {

@@ -161,6 +161,7 @@ class RestoreRun {
             manifest.error().kind,
             manifest.error().message + "; choose another from `skep backup ls` with --backup");
       merge_ = {request_.wish, *manifest};
+      merge_.wish.is_dry_run = request_.dry_run;
       SKEP_TRY_ASSIGN(
           state_, work_.restic.run({"dump", "--no-lock", backup.snapshot, "/cluster.snapshot"}));
       plan = merge();

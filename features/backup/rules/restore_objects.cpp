@@ -67,8 +67,14 @@ void RestoreObjects::add_settings() {
 
 void RestoreObjects::add_prerequisites() {
   for (const model::FeatureRules* feature : model::feature_rules()) {
-    if (feature->restore_first)
-      std::ranges::move(feature->restore_first(context()), std::back_inserter(plan_.prerequisites));
+    if (!feature->restore_first) continue;
+    for (model::RestorePrerequisite& step : feature->restore_first(context())) {
+      if (restore_.wish.is_whole()) {
+        plan_.prerequisites.push_back(std::move(step));
+      } else if (step.image) {
+        plan_.note("this cluster lacks " + step.title + "; only --all installs it from the backup");
+      }
+    }
   }
 }
 
@@ -190,7 +196,13 @@ void RestoreObjects::finish(model::IdSource& ids) {
   std::erase_if(plan_.images, [&](const model::StoredImage& image) {
     return fails("image " + image.name, requests::add_stored_image(draft, image));
   });
-  std::erase_if(plan_.networks, [&](const model::NetworkSpec& spec) {
+  std::erase_if(plan_.networks, [&](model::NetworkSpec spec) {
+    if (restore_.wish.is_dry_run &&
+        std::ranges::count(plan_.prerequisites, spec.driver,
+                           &model::RestorePrerequisite::network_driver) > 0) {
+      spec.driver = model::kOverlayDriver;  // stands in for it
+      spec.options.clear();
+    }
     return fails("network " + spec.name + ", which you must create yourself",
                  requests::create_network(draft, spec, ids));
   });

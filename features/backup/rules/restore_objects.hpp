@@ -17,7 +17,7 @@ class RestoreObjects {
   bool is_wanted(const std::string& name, const model::Labels& labels) const;
   // Adds the cluster's settings, the nodes' labels, the users and the features' state.
   void add_settings();
-  // Adds what the features need before any volume is filled.
+  // Adds what the features need before any volume is filled. A partial restore only names it.
   void add_prerequisites();
   // The spec with which `service` is restored. Its constraints name the substitutes.
   model::ServiceSpec spec_for(const model::Service& service);

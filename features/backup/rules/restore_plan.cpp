@@ -78,7 +78,7 @@ class RestorePlanner {
     substitutes_.remember(plan_);
     // The cluster that made the backup may have removed a user or a label on purpose since.
     if (wish_.is_whole() && saved_.cluster()->id != view_.cluster()->id) objects_.add_settings();
-    if (wish_.is_whole()) objects_.add_prerequisites();
+    objects_.add_prerequisites();
     std::ranges::stable_sort(wanted, {}, [&](size_t index) { return rank(entries_[index].item); });
     for (const size_t index : wanted) place(index);
     for (const size_t index : wanted) follow_from_lost_node(index);

@@ -14,6 +14,7 @@ struct RestoreWish {
   model::Labels substitutes{};     // maps the host name of a lost node to that of a present one
   bool allow_empty = false;        // create a service even if some of its data is missing
   std::vector<uint64_t> failed{};  // the entries whose targets couldn't be filled
+  bool is_dry_run = false;         // the plan takes its prerequisites as met
 
   bool is_whole() const { return stack.empty() && volume.empty(); }
 };

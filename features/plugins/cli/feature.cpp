@@ -62,11 +62,11 @@ Result<int> follow(const Daemon& daemon, const std::string& name, const std::str
       return fail(ErrorKind::conflict,
                   "another command has replaced this rollout with one of " + title);
     if (!failure.empty()) {
-      return fail(ErrorKind::conflict,
-                  fmt::format("{0} has failed on {1}: {2}. The rollout has stopped; undo it with "
-                              "`skep plugin rollback "
-                              "{3}`, or go on with `skep plugin resume [--skip {1}] {3}`",
-                              title, text_at(*answer, "/Turn"), failure, name));
+      return fail(
+          ErrorKind::conflict,
+          fmt::format("{0} has failed on {1}: {2}. The rollout has stopped: {4}, and `skep plugin "
+                      "resume [--skip {1}] {3}` tries again",
+                      title, text_at(*answer, "/Turn"), failure, name, text_at(*answer, "/Undo")));
     }
     if (cli::flag_at(*answer, "/IsOver")) {
       const int64_t nodes = cli::integer_at(*answer, "/Loaded");

@@ -1,7 +1,7 @@
 // What installed plugins add to skepd: these routes below /skep/v1/installed-plugins, for administrators.
 // None returns a plugin's settings.
 //
-//   GET    /NAME            {"Revision", "Title", "IsOver", "Turn", "Failure", "Loaded", "Others": [TEXT..]}
+//   GET    /NAME            {"Revision", "Title", "IsOver", "Turn", "Failure", "Undo", "Loaded", "Others": [TEXT..]}
 //   PUT    /NAME            takes {"Image", "Version", "Kind", "Settings", "Set", "Monitor", "Skip", "Force"}
 //   POST   /NAME/resume     takes {"Skip"}
 //   POST   /NAME/rollback   takes {"Skip"}
@@ -61,6 +61,7 @@ Result<nlohmann::json> describe(const store::View& view, const std::string& name
                         {"IsOver", !plugin->next},
                         {"Turn", turn ? turn->shown_name() : ""},
                         {"Failure", plugin->failure},
+                        {"Undo", rollback_advice(*plugin)},
                         {"Loaded", loaded},
                         {"Others", others}};
 }

@@ -50,12 +50,10 @@ void assess_rollout(const store::View& view, const InstalledPlugin& plugin, mode
   const std::string rollout = "the rollout of " + title_of(plugin, plugin.next);
   const status::Subject subject{"plugin", plugin.name, plugin.name};
   if (!plugin.failure.empty()) {
-    problems.push_back(
-        {.subject = subject,
-         .what = rollout + " has stopped at " + host,
-         .why = fmt::format(
-             "{}; run `skep plugin rollback {}`, or mend that and run `skep plugin resume {}`",
-             plugin.failure, plugin.name, plugin.name)});
+    problems.push_back({.subject = subject,
+                        .what = rollout + " has stopped at " + host,
+                        .why = fmt::format("{}; {}, and `skep plugin resume {}` tries again",
+                                           plugin.failure, rollback_advice(plugin), plugin.name)});
   } else if (node && now - plugin.turn_since > kLongTurn + plugin.next.monitor) {
     problems.push_back(
         {.subject = subject,
@@ -67,10 +65,7 @@ void assess_rollout(const store::View& view, const InstalledPlugin& plugin, mode
 
 status::Problem failure_of(const InstalledPlugin& plugin, const NodeCount& nodes) {
   std::string advice = "see `skep plugin logs " + plugin.name + "`";
-  if (plugin.previous)
-    advice += fmt::format("; `skep plugin rollback {}` returns to {}", plugin.name,
-                          plugin.previous.image == plugin.current.image ? "its earlier settings"
-                                                                        : plugin.previous.version);
+  if (!plugin.earlier.empty()) advice += "; " + rollback_advice(plugin);
   return {.subject = {"plugin", plugin.name, plugin.name},
           .what = title_of(plugin, plugin.current) + " fails on " + nodes.text(),
           .why = advice};
@@ -202,6 +197,8 @@ std::vector<model::RestorePrerequisite> restore_plugins(const model::RestoreCont
       step.image = *image;
       step.image->replaced = false;
     }
+    if (plugin.kind == model::DriverKind::network)
+      step.network_driver = model::network_driver_name(plugin.name);
     steps.push_back(std::move(step));
   }
   return steps;

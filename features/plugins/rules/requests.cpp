@@ -96,14 +96,15 @@ Status check_choice(const store::View& view, PluginChange& change) {
 }
 
 // The balancer that all nodes use, as a release to roll back to. None if they differ.
-model::PluginRelease present_choice(const store::View& view, const model::PluginRelease& next) {
+std::vector<model::PluginRelease> present_choice(const store::View& view,
+                                                 const model::PluginRelease& next) {
   std::set<std::string> names;
   view.each_node([&](const store::Row<model::Node>& node) {
     if (model::balancer_of(*node) && !node->has_left())
       names.insert(model::balancer_of(*node)->name);
   });
   if (names.size() != 1) return {};
-  return {.revision = next.revision, .version = *names.begin(), .monitor = next.monitor};
+  return {{.revision = next.revision, .version = *names.begin(), .monitor = next.monitor}};
 }
 
 Status check_release(const store::View& view, PluginChange& change) {
@@ -121,6 +122,29 @@ Status check_release(const store::View& view, PluginChange& change) {
     return check_choice(view, change);
   SKEP_TRY(check_name(change));
   return check_files(view, change);
+}
+
+// Checks a new release against the other plugins.
+Status check_room(const model::Cluster& cluster, const PluginChange& change) {
+  size_t bytes = change.release.settings.size();
+  for (const InstalledPlugin& other : cluster.plugins) {
+    bytes += other.current.settings.size() + other.next.settings.size();
+    for (const model::PluginRelease& one : other.earlier) bytes += one.settings.size();
+    if (other.name != change.name && other.kind == change.kind &&
+        model::served_name(other.kind, other.name) == model::served_name(change.kind, change.name))
+      return fail(
+          ErrorKind::conflict,
+          fmt::format(
+              "users would know both {} and the installed {} as the driver {}; remove that first",
+              change.name, other.name, model::served_name(change.kind, change.name)));
+  }
+  if (bytes > kAllSettingsBytesMax)
+    return fail(ErrorKind::exhausted,
+                "the present and earlier settings of all plugins can have at most 128 KiB; remove "
+                "a plugin first");
+  if (cluster.plugins.size() >= kPluginsMax && !find_plugin(cluster, change.name))
+    return fail(ErrorKind::exhausted, "a cluster can have 16 installed plugins; remove one first");
+  return {};
 }
 
 // Something that would stop working without the plugin, such as "service db". Empty if there is nothing.
@@ -176,9 +200,10 @@ void put_without_unused_images(store::Draft& draft, model::Cluster cluster,
   const InstalledPlugin* plugin = find_plugin(cluster, name);
   const std::string image_name = model::full_image_name(model::plugin_image_name(name));
   std::erase_if(cluster.images, [&](const model::StoredImage& image) {
-    return image.name == image_name && (!plugin || (image.digest != plugin->current.image &&
-                                                    image.digest != plugin->previous.image &&
-                                                    image.digest != plugin->next.image));
+    if (image.name != image_name) return false;
+    return !plugin ||
+           (image.digest != plugin->current.image && image.digest != plugin->next.image &&
+            std::ranges::count(plugin->earlier, image.digest, &model::PluginRelease::image) == 0);
   });
   draft.put(std::move(cluster));
 }
@@ -193,13 +218,25 @@ const InstalledPlugin* find_plugin(const model::Cluster& cluster, const std::str
 Result<model::PluginRelease> release_for(const InstalledPlugin& plugin, Action action) {
   if (action == Action::remove) return model::PluginRelease();
   if (action == Action::resume) return plugin.next ? plugin.next : plugin.current;
-  if (plugin.next && (plugin.current || !plugin.previous)) return plugin.current;
-  if (plugin.previous) return plugin.previous;
+  if (plugin.next && (plugin.current || plugin.earlier.empty())) return plugin.current;
+  if (!plugin.earlier.empty()) return plugin.earlier.back();
   return fail(
       ErrorKind::conflict,
       plugin.name == model::kBalancerChoice
           ? "there is no earlier balancer to return to; choose one with `skep plugin balancer`"
-          : "plugin " + plugin.name + " has no earlier version to return to; install one");
+          : "plugin " + plugin.name +
+                " has no earlier version; install one, or remove it with `skep plugin rm`");
+}
+
+std::string rollback_advice(const InstalledPlugin& plugin) {
+  const model::PluginRelease& latest = plugin.next ? plugin.next : plugin.current;
+  const model::PluginRelease back =
+      release_for(plugin, Action::roll_back).value_or(model::PluginRelease());
+  const bool has_same_file = !back.image.empty() && back.image == latest.image;
+  return fmt::format("`skep plugin rollback {}` {}", plugin.name,
+                     !back           ? "removes it"
+                     : has_same_file ? "returns to its earlier settings"
+                                     : "returns to " + back.version);
 }
 
 Error not_installed(const std::string& name) {
@@ -235,13 +272,12 @@ Status change_plugin(store::Draft& draft, PluginChange change) {
   if (exists && plugin->kind != change.kind)
     return fail(ErrorKind::conflict,
                 "the installed " + change.name + " is another kind of driver; remove it first");
-  if (!exists && cluster.plugins.size() >= kPluginsMax)
-    return fail(ErrorKind::exhausted, "a cluster can have 16 installed plugins; remove one first");
+  if (change.action == Action::install) SKEP_TRY(check_room(cluster, change));
   if (!exists) plugin = cluster.plugins.insert(plugin, {change.name, change.kind});
-  *plugin = {change.name, change.kind, plugin->current, plugin->previous, change.release};
+  *plugin = {change.name, change.kind, plugin->current, plugin->earlier, change.release};
   plugin->skipped = change.skipped;
   if (!exists && change.name == model::kBalancerChoice)
-    plugin->previous = present_choice(draft, change.release);
+    plugin->earlier = present_choice(draft, change.release);
   put_without_unused_images(draft, std::move(cluster), change.name);
   return {};
 }

@@ -6,9 +6,10 @@
 
 namespace skep::plugins {
 
-// The plugins are part of the cluster's row, each with up to three releases.
+// The plugins are part of the cluster's row, each with several releases.
 inline constexpr size_t kPluginsMax = 16;
-inline constexpr size_t kSettingsBytesMax = 8 << 10;
+inline constexpr size_t kSettingsBytesMax = 8 << 10;       // of a release
+inline constexpr size_t kAllSettingsBytesMax = 128 << 10;  // of all releases of all plugins
 
 // The installed plugin of this name, or null. Points into `cluster`.
 const model::InstalledPlugin* find_plugin(const model::Cluster& cluster, const std::string& name);
@@ -16,6 +17,8 @@ const model::InstalledPlugin* find_plugin(const model::Cluster& cluster, const s
 // The release that an action other than `install` rolls out; none if it removes the plugin. Errors: conflict.
 Result<model::PluginRelease> release_for(const model::InstalledPlugin& plugin,
                                          model::PluginChange::Action action);
+// What a rollback would do, as part of a sentence: "`skep plugin rollback my-disk` returns to 1.2.0".
+std::string rollback_advice(const model::InstalledPlugin& plugin);
 // The error for a name that find_plugin() doesn't find.
 Error not_installed(const std::string& name);
 

@@ -29,6 +29,18 @@ std::string failure_at(const InstalledPlugin& plugin, const Node& node) {
              : "";
 }
 
+// Call it before `next` becomes the current release. Going back forgets the release that is left, so that a second
+// rollback goes further back. Changes of settings never push the last other file out of the history.
+void update_history(InstalledPlugin& plugin) {
+  constexpr size_t kEarlierMax = 4;
+  std::vector<model::PluginRelease>& earlier = plugin.earlier;
+  if (plugin.next.runs_like(plugin.current)) return;
+  if (!earlier.empty() && plugin.next.runs_like(earlier.back())) return earlier.pop_back();
+  if (plugin.current) earlier.push_back(plugin.current);
+  if (earlier.size() > kEarlierMax)
+    earlier.erase(earlier.begin() + (earlier[1].image == plugin.next.image ? 1 : 0));
+}
+
 void advance(const store::View& view, InstalledPlugin& plugin, model::WallTime now) {
   bool is_over = true;
   view.walk_nodes({}, [&](const store::Row<Node>& node) {
@@ -42,15 +54,11 @@ void advance(const store::View& view, InstalledPlugin& plugin, model::WallTime n
     return is_over = false;
   });
   if (!is_over) return;
-  model::PluginRelease previous = plugin.previous;
-  if (plugin.current &&
-      !plugin.next.runs_like(plugin.current))  // a second rollback mustn't undo the first
-    previous = plugin.next.runs_like(previous) ? model::PluginRelease() : plugin.current;
-  if (previous.runs_like(plugin.next)) previous = {};
+  update_history(plugin);
   plugin = {.name = plugin.name,
             .kind = plugin.kind,
             .current = plugin.next,
-            .previous = previous,
+            .earlier = plugin.earlier,
             .skipped = plugin.skipped};
 }
 

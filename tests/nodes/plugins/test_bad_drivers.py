@@ -38,7 +38,7 @@ def repeated_syns():
     return int(counts[names.index("TCPSynRetrans")])
 
 
-def test_the_next_balancer_takes_over_from_one_that_keeps_dying(new_cluster):
+def test_the_next_balancer_takes_over_from_one_that_keeps_dying(new_cluster, load):
     new_cluster(1)
     use_null_balancer(node1, "ebpf")
     create("web", "-p 8080:80")
@@ -46,6 +46,9 @@ def test_the_next_balancer_takes_over_from_one_that_keeps_dying(new_cluster):
     kill_until_unhealthy(node1, "lb-null")
     eventually(lambda: balancer(node1), "lb-ebpf", within_s=10)
     eventually(lambda: wrong_port(8080, web), "")
+    with load(8080, [node1]) as client:
+        node1.skep("service update --force --update-order start-first web", timeout_s=25)  # the next regular start is in 30 s
+    client.expect_no_failure("the port")
 
 
 def test_an_update_waits_for_a_node_whose_rules_are_frozen(new_cluster, load):

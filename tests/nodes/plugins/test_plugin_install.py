@@ -74,7 +74,7 @@ def test_bad_input_gets_one_sentence_and_every_task_goes_on(cluster, tmp_path):
         assert install(*words, fails=message).count("\n") == 0
     assert problems() == "" and len(node1.skep("image ls --cluster -q").split()) == 1
     for words, message in (([disk(), "colour=red"], "'colour' is unknown .known: child, "),
-                           ([disk(), "shelf=another"], "doesn't find the existing volume rows"), ([disk(CRASHES_AT_ONCE)], "signal 6"),
+                           ([disk(), "shelf=../another"], "doesn't find the existing volume rows"), ([disk(CRASHES_AT_ONCE)], "signal 6"),
                            ([disk(HANGS)], "init_timed_out"), ([disk(REFUSES_HANDLES)], "can't take over rows")):
         install(*words, fails=message)
         node1.skep("plugin rollback fake-disk")
@@ -183,7 +183,8 @@ def test_a_volume_is_guarded_also_while_the_old_version_is_dead_or_gone(new_clus
     node1.docker("volume create -d fake-disk kept")
     install(disk(CRASHES_SOON))
     eventually(problems, Matching("plugin fake-disk 6.0.3 fails on node1: .*rollback fake-disk` returns to 1.0.0"))
-    install(disk(REFUSES_HANDLES), fails="can't take over kept")
+    install(disk("2.0.0"), "shelf=../another", fails="doesn't find the existing volume kept")
+    install(disk(REFUSES_HANDLES), "shelf=null", fails="can't take over kept")
     node1.skep("plugin rm --force fake-disk")
     eventually(lambda: versions([node1]), [None])
     install(disk(REFUSES_HANDLES), fails="can't take over kept")
@@ -228,6 +229,9 @@ def test_a_rollout_outlives_its_leader(new_cluster):
 def test_only_a_whole_restore_installs_the_drivers_and_does_so_before_their_volumes(new_cluster, tmp_path):
     new_cluster(2)
     install(disk(), "password=sesame", "greeting=hi")
+    install(FAKES / "fake-tunnels.so", "scope=global")
+    node1.skep("network create -d fake-tunnels --subnet 10.51.0.0/24 peers")
+    node1.skep(f"service create -d --name peer --replicas 0 --endpoint-mode dnsrr --network peers {HTTPD}")
     start_writer(backup="pause")
     repository = f"{tmp_path}/repository --password-file -"
     node1.skep(f"backup init {repository}", input="a password\n")
@@ -235,7 +239,7 @@ def test_only_a_whole_restore_installs_the_drivers_and_does_so_before_their_volu
     node1.skep("backup run")
 
     cluster = new_cluster(2)
-    node1.skep(f"backup restore --volume rows {repository}", input="a password\n", fails="fake-disk")
+    node1.skep(f"backup restore --volume rows {repository}", input="a password\n", fails="lacks plugin fake-disk 1.0.0; only --all")
     planned = node1.skep(f"backup restore --all --dry-run {repository}", input="a password\n", stderr=STDOUT)
     assert planned == Matching("Would install plugin fake-disk 1.0.0, which runs as root(.|\n)*Would restore volume rows")
     assert versions(cluster) == [None] * 2

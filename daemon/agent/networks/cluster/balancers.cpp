@@ -65,6 +65,7 @@ asio::awaitable<void> Balancers::choose(BalancerDriver* driver) {
     if (!member.in_force && (has_rules(member.name) || member.driver == driver))
       co_await activate(member);
   }
+  if (std::exchange(next->was_revived, false)) co_await activate(*next);  // it has lost its source
   chosen_ = &*next;
 }
 
@@ -77,6 +78,7 @@ asio::awaitable<void> Balancers::activate(Member& member) {
     base::log_warning("agent", "can't create " + (directory_ / member.name).string());
   }
   member.in_force = true;
+  member.was_revived = false;
   marked_.insert(member.name);
   const Status restored = co_await member.driver->restore_from(plan_);
   if (restored) co_return;
@@ -101,6 +103,15 @@ asio::awaitable<Status> Balancers::release_previous(const BalancerDriver* comple
 }
 
 asio::awaitable<Status> Balancers::retire(Member& member) {
+  // Only the driver can remove its rules. If it keeps dying, it gets one start without any state, which
+  // may be what kills it. Otherwise it is released after one of its regular restarts.
+  drivers::Plugin* const plugin = member.driver->plugin();
+  if (plugin && plugin->report().state == drivers::RunState::unhealthy &&
+      !std::exchange(member.was_revived, true)) {
+    member.driver->forget_source();
+    member.scopes.clear();
+    SKEP_CO_TRY(co_await plugin->reload(plugin->config()));
+  }
   while (!member.scopes.empty()) {
     const std::string scope = *member.scopes.begin();
     SKEP_CO_TRY(co_await member.driver->release(scope));

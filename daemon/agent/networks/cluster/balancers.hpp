@@ -71,6 +71,7 @@ class Balancers final : public drivers::BalancerDriver {
     BalancerDriver* driver = nullptr;
     bool in_force = false;
     std::set<std::string> scopes;  // the scopes for which it got ingress_tunnel_set()
+    bool was_revived = false;      // retire() has restarted it
   };
 
   bool is_previous(const Member& member) const { return member.in_force && &member != chosen_; }
