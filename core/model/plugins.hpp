@@ -50,6 +50,9 @@ struct InstalledPlugin {
   WallTime turn_since{};
   std::string failure{};          // why the rollout has stopped at `turn`; empty: it hasn't
   std::vector<NodeId> skipped{};  // their failure doesn't stop it
+  // The node of `turn` may have passed its trial before the failure, so it is ordered back to `current`.
+  bool goes_back = false;
+  bool is_rollback = false;  // `next` is the last of `earlier`
   bool operator==(const InstalledPlugin&) const = default;
 };
 

@@ -41,7 +41,7 @@ std::vector<PluginOrder> plugin_orders(const Cluster& cluster, NodeId node) {
   for (const InstalledPlugin& plugin : cluster.plugins) {
     const bool has_stopped = !plugin.failure.empty();
     const bool is_reached = plugin.next && !has_stopped && plugin.turn && node <= plugin.turn;
-    const bool goes_back = has_stopped && node == plugin.turn;
+    const bool goes_back = plugin.goes_back && node == plugin.turn;
     PluginOrder order{plugin.name, plugin.kind, is_reached ? plugin.next : plugin.current};
     order.keeps = plugin.next && !is_reached && !goes_back;
     const auto image = std::ranges::find(cluster.images, order.release.image, &StoredImage::digest);

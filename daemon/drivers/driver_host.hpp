@@ -40,7 +40,8 @@ struct RunReport {
   uint64_t recent_losses = 0;  // recent process deaths, counted by the circuit breaker
   std::string last_loss = {};  // how its last process ended; empty if none has
   uint64_t reloads = 0;        // those of `restarts` that were asked for
-  std::string refusal = {};    // "ID: WHY" for an object whose handle it has refused; empty: none
+  // Says which object it has failed to restore, for a caller that then unloads it. Empty: none.
+  std::string refusal = {};
 };
 
 // Opens and verifies the plugin file. Makes an immutable in-memory copy unless `debug` is set.

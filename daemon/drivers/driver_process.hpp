@@ -30,6 +30,7 @@
 #include "daemon/base/async/signal.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/drivers/driver_host.hpp"
+#include "daemon/drivers/restore_plan.hpp"
 #include "lib/host/helper.hpp"
 
 namespace skep::drivers {
@@ -78,9 +79,16 @@ class DriverProcess final : public Callee,
   pid_t pid() const;
   base::MonoTime begun() const { return begun_; }
 
-  // The objects that the driver hasn't restored because it refuses their handles (precondition) or doesn't
-  // find their data (not_found), by id.
-  std::map<std::string, Error> failed_objects;
+  // An object whose handle the driver has refused (precondition), or whose data it hasn't found (not_found).
+  struct FailedObject {
+    RestorePlan::Object object;
+    Error error;
+    // Whether it is a fault of this process even if no other process can be asked.
+    bool is_suspect() const {
+      return error.kind == ErrorKind::precondition || object.outlives_reboot;
+    }
+  };
+  std::map<std::string, FailedObject> failed_objects;  // by id
 
  private:
   struct InFlight {

@@ -22,7 +22,9 @@ struct RestorePlan {
     std::string id;
     std::string handle;       // JSON text from the driver
     std::string more = "{}";  // a JSON object with extra request fields ("holders")
-    bool holds_data = false;  // a new version of the driver must find it
+    // A new version of the driver must find an object with data, if the running one does.
+    bool holds_data = false;
+    bool outlives_reboot = false;  // so it must be found even if no running version can be asked
   };
   std::vector<Object> objects;
   // The ids of all objects that the driver must keep. That includes objects for which the driver

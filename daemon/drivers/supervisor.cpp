@@ -28,6 +28,18 @@ constexpr milliseconds kIdleTimeout{10'000};  // for calls to end before the obj
 constexpr milliseconds kExitTimeout{2'000};   // for a process to destroy its instance and exit
 constexpr size_t kWaitingMax = 4096;          // calls that wait for a driver to come back
 
+// `may_forget`: no process serves the driver, so a forced removal of the volume can't delete its data.
+std::string failure_text(const DriverProcess::FailedObject& failed, bool may_forget) {
+  const std::string& id = failed.object.id;
+  if (failed.error.kind == ErrorKind::precondition)
+    return "it can't take over " + id + ": " + failed.error.message;
+  return fmt::format(
+      "it doesn't find the existing volume {} ({}); check its settings{}", id, failed.error.message,
+      may_forget
+          ? ", or if the data is really gone, run `skep volume rm --force " + id + "` on this node"
+          : "");
+}
+
 }  // namespace
 
 Supervisor::Supervisor(asio::any_io_executor loop, PluginConfig config, PluginEnvironment place,
@@ -114,15 +126,14 @@ asio::awaitable<Status> Supervisor::restore(ProcessPtr process) {
     asked = source_number_;
     RestorePlan plan = source_();
     const OnRestored told = plan.told ? while_source_current(asked, std::move(plan.told)) : nullptr;
-    std::set<std::string> with_data;
-    for (const RestorePlan::Object& object : plan.objects) {
-      if (object.holds_data) with_data.insert(object.id);
-    }
-    plan.told = [told, process, with_data](const std::string& id, const Status& outcome) {
+    const auto objects = std::make_shared<std::map<std::string, RestorePlan::Object>>();
+    for (const RestorePlan::Object& object : plan.objects) objects->emplace(object.id, object);
+    plan.told = [told, process, objects](const std::string& id, const Status& outcome) {
       process->failed_objects.erase(id);
-      if (!outcome && (outcome.error().kind == ErrorKind::precondition ||
-                       (outcome.error().kind == ErrorKind::not_found && with_data.contains(id))))
-        process->failed_objects.emplace(id, outcome.error());
+      if (!outcome &&
+          (outcome.error().kind == ErrorKind::precondition ||
+           (outcome.error().kind == ErrorKind::not_found && objects->at(id).holds_data)))
+        process->failed_objects.insert({id, {objects->at(id), outcome.error()}});
       if (told) told(id, outcome);
     };
     SKEP_CO_TRY(co_await restore_objects(process, table_, std::move(plan)));
@@ -142,19 +153,23 @@ Supervisor::OnRestored Supervisor::while_source_current(uint64_t number, OnResto
   };
 }
 
-// Fails if objects that have worked would stop working in the process `fresh`.
-Status Supervisor::check_objects(const DriverProcess& fresh) const {
-  for (const auto& [id, error] : fresh.failed_objects) {
-    if (failed_objects_.contains(id)) continue;
-    if (error.kind == ErrorKind::precondition)
-      return fail(error.within("it can't take over " + id));
-    return fail(
-        ErrorKind::precondition,
-        fmt::format("it doesn't find the existing volume {0} ({1}); if that is really gone, "
-                    "run `skep volume rm --force {0}` on this node",
-                    id, error.message));
+// Fails if objects that work would stop working in the process `fresh`. The process `old` is asked which do.
+// If there is none, those count that the last one hasn't failed to restore.
+asio::awaitable<Status> Supervisor::check_objects(ProcessPtr fresh, ProcessPtr old) {
+  for (const auto& [id, failed] : fresh->failed_objects) {
+    bool works = false;
+    RestorePlan question{.objects = {failed.object},
+                         .told = [&](const std::string&, const Status& outcome) {
+                           works = outcome || (outcome.error().kind != ErrorKind::not_found &&
+                                               outcome.error().kind != ErrorKind::precondition);
+                         }};
+    const bool has_answered =
+        old && (co_await restore_objects(old, table_, std::move(question))).has_value();
+    if (has_answered ? !works : failed_objects_.contains(id) || !failed.is_suspect()) continue;
+    co_return fail(ErrorKind::precondition,
+                   failure_text(failed, !old && state_ == RunState::unhealthy));
   }
-  return {};
+  co_return Status();
 }
 
 void Supervisor::try_in(milliseconds wait) {
@@ -324,8 +339,8 @@ bool Supervisor::has(const host::Operation& operation) const {
 }
 
 RunReport Supervisor::report() const {
-  const auto refused = std::ranges::find_if(
-      failed_objects_, [](const auto& one) { return one.second.kind == ErrorKind::precondition; });
+  const auto suspect = std::ranges::find_if(
+      failed_objects_, [](const auto& one) { return one.second.is_suspect(); });
   return {.state = state_,
           .reason = reason_,
           .pid = process_ ? process_->pid() : 0,
@@ -333,9 +348,9 @@ RunReport Supervisor::report() const {
           .recent_losses = policy_.losses(base::mono_time()),
           .last_loss = last_loss_,
           .reloads = reloads_,
-          .refusal = refused == failed_objects_.end()
+          .refusal = suspect == failed_objects_.end()
                          ? ""
-                         : refused->first + ": " + refused->second.message};
+                         : failure_text(suspect->second, /*may_forget=*/true)};
 }
 
 void Supervisor::set_log_level(int32_t level) {
@@ -413,7 +428,7 @@ asio::awaitable<Status> Supervisor::exchange(ProcessPtr fresh, ProgramPtr progra
   const ProcessPtr old = process_;
   if (old) co_await old->quiet(kIdleTimeout);
   Status moved = co_await restore(fresh);
-  if (moved && !program->config.is_fallback) moved = check_objects(*fresh);
+  if (moved && !program->config.is_fallback) moved = co_await check_objects(fresh, old);
   exchanging_ = false;
   if (stopped_) co_return fail(ErrorKind::cancelled, "the plugin is being stopped");
   if (!moved) {

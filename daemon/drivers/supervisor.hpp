@@ -78,7 +78,7 @@ class Supervisor final : public DriverHost, public std::enable_shared_from_this<
   boost::asio::awaitable<Result<ProcessPtr>> bring_up(ProgramPtr program);
   boost::asio::awaitable<Status> restore(ProcessPtr process);
   OnRestored while_source_current(uint64_t number, OnRestored told);
-  Status check_objects(const DriverProcess& fresh) const;
+  boost::asio::awaitable<Status> check_objects(ProcessPtr fresh, ProcessPtr old);
   boost::asio::awaitable<Status> exchange(ProcessPtr fresh, ProgramPtr program);
   boost::asio::awaitable<void> keep_trying(std::chrono::milliseconds wait);
   boost::asio::awaitable<bool> try_once();
@@ -123,7 +123,8 @@ class Supervisor final : public DriverHost, public std::enable_shared_from_this<
   RunState state_ = RunState::restarting;
   std::string reason_;
   std::string last_loss_;
-  std::map<std::string, Error> failed_objects_;  // of the last process that has served
+  std::map<std::string, DriverProcess::FailedObject>
+      failed_objects_;  // of the last process that has served
   uint64_t starts_ = 0;
   uint64_t reloads_ = 0;
 };

@@ -263,12 +263,12 @@ asio::awaitable<Status> InstalledPlugins::watch(std::string name, model::Nanosec
   }
 }
 
-// Fails if the driver on trial is ready, but no substitute for `old`, or for the one that has made its objects.
+// Fails if the driver on trial is ready, but no substitute for `old`, or if it `is_new` on this node, for the one that
+// has left its volumes.
 Status InstalledPlugins::check_successor(const std::optional<drivers::DriverState>& old,
-                                         const std::string& name) const {
+                                         const std::string& name, bool is_new) const {
   const drivers::DriverState now = drivers_->state(name).value_or(drivers::DriverState());
-  if (!old && !now.run.refusal.empty())
-    return fail(ErrorKind::precondition, "it can't take over " + now.run.refusal);
+  if (is_new && !now.run.refusal.empty()) return fail(ErrorKind::precondition, now.run.refusal);
   if (old && !old->private_tunnel && old->probe == drivers::ProbeState::ready &&
       now.private_tunnel && drivers_->lb_choice().name == name)
     return fail(ErrorKind::precondition,
@@ -299,7 +299,8 @@ asio::awaitable<Status> InstalledPlugins::try_release(model::PluginOrder order,
     done = fail(ErrorKind::invalid, "its file is another kind of driver");
   if (done)
     done = co_await watch(driver, is_unchanged ? model::Nanoseconds() : order.release.monitor);
-  if (done && !is_choice) done = check_successor(ran ? old : std::nullopt, name);
+  if (done && !is_choice)
+    done = check_successor(ran ? old : std::nullopt, name, before.current.revision == 0);
   if (done && !runs(name))
     done = fail(ErrorKind::precondition, "the node uses " + drivers_->lb_choice().name);
   if (done) done = co_await save();

@@ -57,8 +57,8 @@ class InstalledPlugins {
   asio::awaitable<Status> swap_balancer();
   asio::awaitable<Status> load(std::string name, HeldRelease release, bool is_fallback);
   Status check_health(const std::string& name, uint64_t restarts) const;
-  Status check_successor(const std::optional<drivers::DriverState>& old,
-                         const std::string& name) const;
+  Status check_successor(const std::optional<drivers::DriverState>& old, const std::string& name,
+                         bool is_new) const;
   asio::awaitable<Status> watch(std::string name, model::Nanoseconds monitor);
   asio::awaitable<Status> unload(std::string name);
   asio::awaitable<void> remove_unordered();

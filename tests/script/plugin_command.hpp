@@ -4,6 +4,8 @@
 //   plugin loads N | fails N     the node answers its order
 //   plugin dies N | uses N       later, it reports that the driver keeps dying, or has volumes
 //   plugin freeze N | thaw N     it reports whether its balancer's rules are frozen
+//   plugin balancer NAME         chooses that balancer
+//   plugin fails-over N          the node uses lb-ebpf, and also has lb-ipvs
 //   plugin orders                changes nothing
 //
 // `as` installs a network driver of that name instead. Each answers with the nodes' orders. "keep" tells a node to keep any version that it runs.
@@ -49,18 +51,17 @@ class PluginScript {
 
  private:
   using Action = model::PluginChange::Action;
-  static inline const std::map<std::string, Action> kActions = {{"install", Action::install},
-                                                                {"set", Action::install},
-                                                                {"resume", Action::resume},
-                                                                {"rollback", Action::roll_back},
-                                                                {"rm", Action::remove}};
+  static inline const std::map<std::string, Action> kActions = {
+      {"install", Action::install}, {"set", Action::install},        {"balancer", Action::install},
+      {"resume", Action::resume},   {"rollback", Action::roll_back}, {"rm", Action::remove}};
 
   Status request(test::World& world, const std::string& verb, std::istream& words) {
     model::PluginChange change{kActions.at(verb), "disk", model::DriverKind::volume};
     if (verb == "set")
       change.release = plugins::find_plugin(*world.store().cluster(), "disk")->current;
     if (verb == "set") words >> change.release.settings;
-    if (verb == "install") words >> change.release.version;
+    if (verb == "balancer") change = {Action::install, model::kBalancerChoice};
+    if (verb == "install" || verb == "balancer") words >> change.release.version;
     change.release.revision = ++revision_;
     for (std::string word; words >> word;) {
       change.force |= word == "force";
@@ -85,6 +86,10 @@ class PluginScript {
     using State = model::PluginOutcome::State;
     model::NodeDescription& says = node.description;
     if (verb == "freeze" || verb == "thaw") says.has_frozen_rules = verb == "freeze";
+    if (verb == "fails-over") {
+      says.drivers = {{.name = "lb-ebpf", .kind = model::DriverKind::balancer, .in_use = true},
+                      {.name = "lb-ipvs", .kind = model::DriverKind::balancer}};
+    }
     if (verb == "uses") says.drivers.at(0).in_use = true;
     if (verb == "dies") {
       says.drivers.at(0).health = model::DriverReport::Health::failing;

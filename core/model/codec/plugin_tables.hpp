@@ -61,6 +61,8 @@ void fields(auto& visit, Is<model::InstalledPlugin> auto& value) {
   SKEP_FIELD_AS(turn_since, turn_since_unix_ns);
   SKEP_FIELD(failure);
   SKEP_FIELD(skipped);
+  SKEP_FIELD(goes_back);
+  SKEP_FIELD(is_rollback);
 }
 
 void fields(auto& visit, Is<model::PluginChange> auto& value) {

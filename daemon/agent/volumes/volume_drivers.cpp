@@ -261,7 +261,8 @@ drivers::RestorePlan VolumeDrivers::plan(Driver& driver) const {
     if (row.stage != VolumeStage::made) continue;
     std::vector<std::string> holders(row.holders.begin(), row.holders.end());
     plan.objects.push_back(drivers::restored_volume(name, row.handle, holders));
-    plan.objects.back().holds_data = !row.cluster;  // after a reboot, nothing is staged
+    plan.objects.back().holds_data = true;
+    plan.objects.back().outlives_reboot = !row.cluster;
   }
   plan.ids = std::move(ids);
   // The driver is told about each existing volume, and this callback gets the result. It records

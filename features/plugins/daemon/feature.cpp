@@ -50,9 +50,12 @@ Result<nlohmann::json> describe(const store::View& view, const std::string& name
     if (outcome && outcome->state == model::PluginOutcome::State::loaded) {
       ++loaded;
     } else if (others.size() < kOthersMax) {
-      others.push_back(node->shown_name() + (outcome            ? " doesn't: " + outcome->reason
-                                             : node->is_ready() ? " hasn't tried it yet"
-                                                                : " gets it when it is back"));
+      const bool is_skipped = std::ranges::count(plugin->skipped, node->id) > 0;
+      others.push_back(node->shown_name() +
+                       (outcome            ? " doesn't: " + outcome->reason
+                        : node->is_ready() ? is_skipped ? " is skipped, and hasn't tried it yet"
+                                                        : " hasn't tried it yet"
+                                           : " gets it when it is back"));
     }
   });
   const store::Row<model::Node> turn = view.node(plugin->turn);

@@ -128,7 +128,8 @@ Status check_release(const store::View& view, PluginChange& change) {
 Status check_room(const model::Cluster& cluster, const PluginChange& change) {
   size_t bytes = change.release.settings.size();
   for (const InstalledPlugin& other : cluster.plugins) {
-    bytes += other.current.settings.size() + other.next.settings.size();
+    bytes += other.current.settings.size() +
+             (other.name == change.name ? 0 : other.next.settings.size());
     for (const model::PluginRelease& one : other.earlier) bytes += one.settings.size();
     if (other.name != change.name && other.kind == change.kind &&
         model::served_name(other.kind, other.name) == model::served_name(change.kind, change.name))
@@ -263,10 +264,16 @@ Status change_plugin(store::Draft& draft, PluginChange change) {
     change.release.revision = revision;
     change.kind = plugin->kind;
     change.force = true;
-    for (const model::NodeId node : plugin->skipped) {
-      if (draft.node(node) && std::ranges::count(change.skipped, node) == 0)
-        change.skipped.push_back(node);
-    }
+  }
+  // Skipped nodes stay so until there are other files, or another balancer is chosen.
+  const std::string& image = change.release.image;
+  const bool has_new_files =
+      !exists ||
+      (change.action == Action::install &&
+       (image.empty() || image != (plugin->next ? plugin->next : plugin->current).image));
+  for (const model::NodeId node : has_new_files ? std::vector<model::NodeId>() : plugin->skipped) {
+    if (draft.node(node) && std::ranges::count(change.skipped, node) == 0)
+      change.skipped.push_back(node);
   }
   SKEP_TRY(check_release(draft, change));
   if (exists && plugin->kind != change.kind)
@@ -274,8 +281,13 @@ Status change_plugin(store::Draft& draft, PluginChange change) {
                 "the installed " + change.name + " is another kind of driver; remove it first");
   if (change.action == Action::install) SKEP_TRY(check_room(cluster, change));
   if (!exists) plugin = cluster.plugins.insert(plugin, {change.name, change.kind});
+  const bool is_rollback =
+      change.action == Action::resume
+          ? plugin->is_rollback
+          : change.action == Action::roll_back && (!plugin->next || !plugin->current);
   *plugin = {change.name, change.kind, plugin->current, plugin->earlier, change.release};
   plugin->skipped = change.skipped;
+  plugin->is_rollback = is_rollback;
   if (!exists && change.name == model::kBalancerChoice)
     plugin->earlier = present_choice(draft, change.release);
   put_without_unused_images(draft, std::move(cluster), change.name);

@@ -22,20 +22,25 @@ std::string failure_at(const InstalledPlugin& plugin, const Node& node) {
   if (!outcome || !can_take_turn(plugin, node)) return {};
   if (outcome->state == State::failed)
     return outcome->reason.empty() ? "it has failed" : outcome->reason;
-  const model::DriverReport* driver = report_of(node, plugin.name);
+  const model::DriverReport* balancer = model::balancer_of(node);
+  if (outcome->state == State::loaded && plugin.name == model::kBalancerChoice && balancer &&
+      balancer->name != plugin.next.version)
+    return "it has failed since its turn, and " + balancer->name + " has taken over";
+  const model::DriverReport* driver =
+      plugin.name == model::kBalancerChoice ? balancer : report_of(node, plugin.name);
   const bool fails_now = driver && driver->health == model::DriverReport::Health::failing;
   return outcome->state == State::loaded && fails_now
              ? "it has failed since its turn: " + driver->reason
              : "";
 }
 
-// Call it before `next` becomes the current release. Going back forgets the release that is left, so that a second
+// Call it before `next` becomes the current release. A rollback forgets the release that is left, so that a second
 // rollback goes further back. Changes of settings never push the last other file out of the history.
 void update_history(InstalledPlugin& plugin) {
   constexpr size_t kEarlierMax = 4;
   std::vector<model::PluginRelease>& earlier = plugin.earlier;
+  if (plugin.is_rollback && !earlier.empty()) return earlier.pop_back();
   if (plugin.next.runs_like(plugin.current)) return;
-  if (!earlier.empty() && plugin.next.runs_like(earlier.back())) return earlier.pop_back();
   if (plugin.current) earlier.push_back(plugin.current);
   if (earlier.size() > kEarlierMax)
     earlier.erase(earlier.begin() + (earlier[1].image == plugin.next.image ? 1 : 0));
@@ -50,6 +55,8 @@ void advance(const store::View& view, InstalledPlugin& plugin, model::WallTime n
         can_take_turn(plugin, *node) &&
         (!is_reached || (node->id == plugin.turn && !outcome_of(*node, plugin.name, plugin.next)));
     if (plugin.failure.empty() && !is_awaited) return true;
+    const model::PluginOutcome* outcome = outcome_of(*node, plugin.name, plugin.next);
+    plugin.goes_back = !plugin.failure.empty() && (!outcome || outcome->state == State::loaded);
     if (std::exchange(plugin.turn, node->id) != node->id) plugin.turn_since = now;
     return is_over = false;
   });

@@ -188,6 +188,15 @@ def test_a_volume_is_guarded_also_while_the_old_version_is_dead_or_gone(new_clus
     node1.skep("plugin rm --force fake-disk")
     eventually(lambda: versions([node1]), [None])
     install(disk(REFUSES_HANDLES), fails="can't take over kept")
+    install(disk(), "shelf=../another", fails="doesn't find the existing volume kept")
+
+    # A volume that the running version has lost too stops nothing, unlike its successor of the same name.
+    install(disk(), "shelf=null")
+    (node1.folder / "data/plugins/fake-disk/kept").rmdir()
+    install(disk("2.0.0"))
+    node1.docker("volume rm kept")
+    node1.docker("volume create -d fake-disk kept")
+    assert "volume rm" not in install(disk(), "shelf=../another", fails="doesn't find the existing volume kept")
 
 
 @pytest.mark.endurance

@@ -21,7 +21,8 @@ inline model::User user() {
 
 inline model::InstalledPlugin installed_plugin() {
   const model::PluginRelease one{1, "1.0", "sha256:a", "{}", model::Nanoseconds(2)};
-  return {"disk", model::DriverKind::volume, one, {one}, one, {{1, 2}}, {3}, "no", {{{4, 5}}}};
+  return {"disk", model::DriverKind::volume, one, {one}, one, {{1, 2}}, {3}, "no", {{{4, 5}}}, true,
+          true};
 }
 
 inline model::Cluster cluster() {
