@@ -8,6 +8,7 @@
 
 #include "cli/client/contexts.hpp"
 #include "cli/machine/known_machines.hpp"
+#include "core/base/text.hpp"
 
 namespace skep::cli::machine {
 
