@@ -15,7 +15,7 @@ expect_match '^the kit checks only volume, network and balancer drivers, and .* 
 alone=$(mktemp -d)
 trap 'rm -r "$alone"' EXIT
 cp "$SKEP" "$alone"
-expect 'skep-plugin-test is neither beside skep nor in PATH; `./dev build skep-plugin-test` builds it
+expect 'skep-plugin-test is neither beside skep nor in PATH; the SDK'\''s archive has it
 exit 2' with_code env PATH=/nowhere "$alone/skep" plugin test "$driver"
 expect_match '^generic.file.loads ' env PATH="${SKEP%/*}" "$alone/skep" plugin test "$driver" --list
 echo "plugin test: ok"

@@ -259,7 +259,8 @@ TEST_CASE("volumes of a removed driver are listed and can only be removed by for
   CHECK(volumes(world).list().size() == 3);
   CHECK(remove(world, "data").error().message ==
         "remove data: error looking up volume plugin vendor-nfs: plugin \"vendor-nfs\" not found; "
-        "this node has: local");
+        "this node has: local; install it again, or add --force to forget the volume and keep its "
+        "data");
   CHECK(remove(world, "data", true));
   CHECK(remove(world, "used", true).error().kind == ErrorKind::conflict);
   REQUIRE(world.unassign_all());
