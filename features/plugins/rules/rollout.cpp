@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "features/plugins/rules/rollout.hpp"
 
+#include "core/rules/plugins.hpp"
+
 namespace skep::plugins {
 namespace {
 
