@@ -461,12 +461,12 @@ def test_read_sees_every_view_and_each_fits_a_phone(page):
 
 
 def test_an_installed_driver_is_shown_with_its_lines(page):
-    node1.skep("plugin install --monitor 0s", disk(name="aaaa-disk"), "greeting=<b>hi</b>")
+    node1.skep("plugin install --monitor 0s", disk(), "greeting=<b>hi</b>")
     page.go("drivers")
-    page.sees("aaaa-disk 1.0.0", "table")
-    page.click("Show")
+    page.sees("fake-disk 1.0.0", "table")
+    page.click("Show", "tr:last-child button")
     page.sees("stderr: <b>hi</b>", ".console")
-    node1.skep("plugin rm aaaa-disk")
+    node1.skep("plugin rm fake-disk")
 
 
 @needs("restic")
