@@ -72,7 +72,7 @@ foreach(mistake
     cancel-is-a-failure
     # restarts
     remembers-nothing half-made-after-a-crash deletes-before-restore-done deletes-what-was-named
-    restore-makes forgets-restored-holders remembers-holders-itself mounts-again
+    restore-makes forgets-restored-holders remembers-holders-itself mounts-again reads-any-handle
     refuses-what-was-forgotten saves-only-in-good-order writes-at-the-next-call
     # volumes
     removes-what-is-held busy-without-a-name data-outlives-remove lists-twice
@@ -109,7 +109,8 @@ foreach(mistake
 endforeach()
 foreach(mistake
     starves-a-backend draining-is-active never-removes never-cuts never-releases forgets-flows-at-start
-    second-attach-detaches allows-everybody excepts-nothing opens-closed-ports)
+    second-attach-detaches allows-everybody excepts-nothing opens-closed-ports
+    tunnels-to-another-backend)
   wrong_driver(ebpf ${mistake})
 endforeach()
 foreach(mistake never-removes invents-an-ingress-tunnel reaches-nobody has-one-key adopts-nothing)
