@@ -80,8 +80,8 @@ struct TaskEntry {
   // Set if an update has changed the service's ports, but this task still runs an older spec: the
   // ports of that spec. `published` is 0 for an automatically chosen port. Ingress network only.
   std::optional<std::vector<model::PortConfig>> own_ports = {};
-  // Its node's balancer has a tunnel of its own, so only nodes of which that is true too can reach it.
-  // Ingress network only.
+  // The balancer of the task's node lacks the capability `common_tunnel`. Only nodes whose balancers
+  // also lack it send requests to the task. Ingress network only.
   bool private_tunnel = false;
   bool operator==(const TaskEntry&) const = default;
 };

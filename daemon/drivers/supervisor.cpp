@@ -153,8 +153,8 @@ Supervisor::OnRestored Supervisor::while_source_current(uint64_t number, OnResto
   };
 }
 
-// Fails if objects that work would stop working in the process `fresh`. The process `old` is asked which do.
-// If there is none, those count that the last one hasn't failed to restore.
+// Fails if the new process `fresh` can't restore an object that the running process `old` can. If `old`
+// is null or doesn't answer, an object counts as working unless the last serving process failed to restore it.
 asio::awaitable<Status> Supervisor::check_objects(ProcessPtr fresh, ProcessPtr old) {
   for (const auto& [id, failed] : fresh->failed_objects) {
     bool works = false;

@@ -16,7 +16,7 @@ namespace skep::membership {
 
 // A model::PluginRelease with this node's file.
 struct HeldRelease {
-  uint64_t revision = 0;  // 0: there is none
+  uint64_t revision = 0;  // 0: no release is held
   std::string version{}, image{}, settings{};
   std::string file{};  // its digest
   bool operator==(const HeldRelease&) const = default;

@@ -24,7 +24,7 @@ class StartCheck {
   // Looks at the files, and tries the drivers whose file or section has changed since the last call. The
   // first call tries none: they have just been loaded. `config` is the one that skepd has started with.
   boost::asio::awaitable<void> update(const base::Config& config, HeldPlugins held);
-  // A sentence about the first problem; empty if there is none.
+  // A sentence about the first problem that update() has found. Empty if skepd would start cleanly.
   const std::string& error() const { return error_; }
 
  private:

@@ -14,7 +14,7 @@ struct Message {
   std::vector<model::Notice> notices{};  // that it tells of, even if the text has no room for all
 };
 
-// One message with all notices that `receiver` lacks; it has no notices if there are none. `sender` is
+// One message with all notices that `receiver` hasn't got yet. That list may be empty. `sender` is
 // the host name of the manager, which tells a reader with several clusters which one it is.
 Message message_for(const model::Notifications& state, const model::Receiver& receiver,
                     const std::string& sender);

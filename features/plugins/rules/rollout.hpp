@@ -2,8 +2,8 @@
 //
 // A node's turn ends with its answer. The rollout stops if the release has failed there, if that node goes down,
 // or if the driver has failed since on an earlier node. It passes over a node that is down, locked or shutting
-// down, which gets the release when it is back. A node enforces its own deadlines, so there is none here: a slow
-// link only makes a turn long. Pure; any thread.
+// down, which gets the release when it is back. Each node times its own trial. The leader sets no deadline, so a
+// slow link only makes a turn long. Pure; any thread.
 //
 // The rules: docs/reference/plugins.md#how-a-rollout-goes
 // SPDX-License-Identifier: Apache-2.0

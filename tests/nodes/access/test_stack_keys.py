@@ -71,7 +71,7 @@ GET:/images/{name...}/history GET:/plugins/privileges POST:/plugins/{name...} DE
 
 
 def stack_file(word, **more):
-    """A service with an object of each kind, all of which have `word` in them."""
+    """A service with an object of each kind. Each object contains `word`."""
     service = {"image": BUSYBOX, "command": ["sh", "-c", f"echo {word} >/data/file; echo {word}; exec sleep 1d"], "stop_signal": "KILL",
                "environment": {"PASSWORD": word}, "secrets": ["key"], "configs": ["text"], "volumes": ["data:/data"],
                "deploy": {"placement": {"constraints": ["node.role==worker"]}, "update_config": {"monitor": "100ms"}}} | more
