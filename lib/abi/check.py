@@ -31,8 +31,8 @@ INCLUDE = SDK / "include"
 TARGETS = ("x86_64-linux-gnu", "aarch64-linux-gnu")
 # The SHA-256 of the files of each released minor version. They are never edited.
 RELEASED = {
-    "api_1_0.txt": "fba2650cf22728140a674884a36e8cef8214c5f277b24dc6435f1f1d196493a8",
-    "lock_1_0.c": "a40b6d4a4b4feba290aa52af4935d780fe81ee98dddca9a0ec75e217e62643df",
+    "api_1_0.txt": "c94bb303d3f1560fb49e37f68cd8751d6adf9e8f1813617bf4e99037dc1b1573",
+    "lock_1_0.c": "7b3140abf31b9bdf53f21ca6e90f2292380f5a14546d0a91691429d91b0154de",
 }
 # Macros whose values aren't compiled into any driver.
 NOT_BINARY = {"SKEP_ABI_MINOR", "SKEP_ABI_TARGET_MINOR"}

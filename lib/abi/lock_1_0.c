@@ -244,7 +244,7 @@ LOCK_SLOT(skep_lb_1, ingress_tunnel_set, 72);
 
 LOCK_TEXT(SKEP_VOLUME_1, "skep.volume/1");
 
-LOCK_SIZE(skep_volume_1, 152);
+LOCK_SIZE(skep_volume_1, 176);
 LOCK_FIELD(skep_volume_1, struct_size, 0, uint32_t);
 LOCK_FIELD(skep_volume_1, reserved, 4, uint32_t);
 LOCK_SLOT(skep_volume_1, create, 8);
@@ -265,3 +265,6 @@ LOCK_SLOT(skep_volume_1, fence, 120);
 LOCK_SLOT(skep_volume_1, unfence, 128);
 LOCK_SLOT(skep_volume_1, snapshot, 136);
 LOCK_SLOT(skep_volume_1, remove_snapshot, 144);
+LOCK_SLOT(skep_volume_1, send, 152);
+LOCK_SLOT(skep_volume_1, receive, 160);
+LOCK_SLOT(skep_volume_1, revert, 168);

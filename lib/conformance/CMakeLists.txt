@@ -15,7 +15,7 @@ skep_library(skep_conformance
     network/endpoint_cases.cpp network/network_kind.cpp network/probe.cpp network/restart_cases.cpp
     network/global_cases.cpp network/traffic.cpp network/wiring.cpp
     volume/object_cases.cpp volume/publish_cases.cpp volume/restart_cases.cpp volume/volume_kind.cpp
-    volume/volume_use.cpp volume/cluster_cases.cpp
+    volume/volume_use.cpp volume/cluster_cases.cpp volume/snapshot_cases.cpp
   LINK skep_driver_harness)
 
 add_executable(skep-plugin-test main.cpp)

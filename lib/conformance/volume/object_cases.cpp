@@ -183,7 +183,8 @@ Status secrets_are_kept(Run& run) {
                       "a line of level " + std::to_string(line.level) + " has it"));
   }
   for (const auto& entry : std::filesystem::recursive_directory_iterator(driver->folder())) {
-    if (!entry.is_regular_file()) continue;
+    // A larger file is a disk image, whose files are searched where it is mounted.
+    if (!entry.is_regular_file() || entry.file_size() > (64 << 20)) continue;
     SKEP_TRY(run.that(!holds(entry.path(), secret), "no secret on disk",
                       entry.path().string() + " has it"));
   }

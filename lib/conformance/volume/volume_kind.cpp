@@ -211,8 +211,9 @@ class VolumeKind : public Kind {
 
   std::vector<Case> cases() const override {
     std::vector<Case> all;
-    for (const std::vector<Case>& some : {volume_publish_cases(), volume_object_cases(),
-                                          volume_restart_cases(), volume_cluster_cases()}) {
+    for (const std::vector<Case>& some :
+         {volume_publish_cases(), volume_object_cases(), volume_restart_cases(),
+          volume_cluster_cases(), volume_snapshot_cases()}) {
       all.insert(all.end(), some.begin(), some.end());
     }
     return all;

@@ -13,6 +13,7 @@ std::vector<Case> volume_publish_cases();
 std::vector<Case> volume_object_cases();
 std::vector<Case> volume_restart_cases();
 std::vector<Case> volume_cluster_cases();
+std::vector<Case> volume_snapshot_cases();
 
 // An operation of skep.volume/1 by name.
 const host::Operation& volume(std::string_view name);
@@ -74,7 +75,7 @@ class VolumeUse {
   Status check_folder(const Outcome& published);
   Status write(const std::string& path, const std::string& text);
   Status check_data(const std::string& path, const std::string& text);
-  // Checks that nothing is mounted below the driver's folders.
+  // Checks that nothing is mounted below the driver's folders, except for what was before the first publish.
   Status check_unmounted();
   // Checks that the driver's `mounts` reply lists the volume at `path` if and only if `mounted`.
   Status check_reported_mounted(const std::string& path, bool mounted);
@@ -88,6 +89,7 @@ class VolumeUse {
   json handle_;
   bool cluster_;
   bool held_ = false;
+  std::optional<std::vector<std::string>> pool_mounts_;  // such as a file system for all volumes
   int64_t epoch_ = 0;
   json attachment_;  // the reply of attach; null while it is detached
 };

@@ -76,6 +76,8 @@ std::optional<Outcome> VolumeUse::release() {
 
 Outcome VolumeUse::publish(const std::string& holder, const std::vector<std::string>& others,
                            const json& more) {
+  if (!pool_mounts_ && !cluster_)
+    pool_mounts_ = mounts_below(driver_->folder()).value_or(std::vector<std::string>());
   if (const std::optional<Outcome> failed = bring()) return *failed;
   held_ = true;
   json request{{"holder", holder}, {"holders", others}};
@@ -128,7 +130,9 @@ Status VolumeUse::check_data(const std::string& path, const std::string& text) {
 
 Status VolumeUse::check_unmounted() {
   if (const std::optional<Outcome> failed = release()) return run_->ok(*failed);
-  SKEP_TRY_ASSIGN(const std::vector<std::string> mounts, mounts_below(driver_->folder()));
+  SKEP_TRY_ASSIGN(std::vector<std::string> mounts, mounts_below(driver_->folder()));
+  for (const std::string& pool : pool_mounts_.value_or(std::vector<std::string>()))
+    std::erase(mounts, pool);
   return run_->none(mounts, "nothing mounted once no holder is left");
 }
 

@@ -177,7 +177,8 @@ typedef skep_status (*skep_call)(void* self, skep_op* op, skep_str request);
  *
  *   [changes KEY]    calls for one object run one at a time; without KEY they have no order
  *   [reads KEY]      changes nothing
- *   [waits KEY]      completes on an event, blocks no host thread, and has no deadline
+ *   [waits KEY]      completes on an event, and has no deadline. Unless stated otherwise, it
+ *                    blocks no host thread
  *   [streams KEY]    emits items until it ends or is cancelled, and has no deadline
  *   [10 s]           the deadline, if it isn't 30 s
  *   [optional]       the slot may be NULL

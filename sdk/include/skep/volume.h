@@ -30,6 +30,15 @@
  * "secrets" are those that the user gave to a cluster volume. Only a driver with the capability
  * "secrets" gets any.
  *
+ * Local volumes may have snapshots too. A backup then pauses a container only for the snapshot. A
+ * driver that can also send them can keep a standby copy of a volume on another node:
+ *
+ *     on the first node:   snapshot, send, and later again with the last snapshot as the base
+ *     on the second node:  create, receive ... receive, and to take over: revert, publish
+ *
+ * A snapshot's name stands for the same files on all nodes, so either node can send to the other.
+ * A driver that runs out of space may delete the snapshots of a local volume that has holders.
+ *
  * An absent stage, unstage, attach, detach or unfence counts as success. Without node_info, a node
  * is named by its id.
  *
@@ -65,7 +74,16 @@ extern "C" {
 /* The reply of skep.base/1 capabilities.
  * Object VolumeCapabilities:
  *   scope?    local|global = local  Whether a name is unique on this node or in the cluster.
- *   cluster?  ClusterCapabilities   Only a driver with this field has cluster volumes. */
+ *   cluster?  ClusterCapabilities   Only a driver with this field has cluster volumes.
+ *   snapshots?  bool                Its local volumes have snapshots, which get lists.
+ *   sends?      bool                It also has send, receive and revert. Its create takes the option
+ *                                   "from" with VOLUME@SNAPSHOT, and no "source". The new volume then
+ *                                   has that snapshot's files, and outlives it. */
+
+/* A snapshot of a local volume.
+ * Object LocalSnapshot:
+ *   snapshot  id
+ *   path      path  A directory with its files, in the host's mount namespace. The host only reads. */
 
 /* A mount that the driver has made.
  * Object VolumeMount:
@@ -132,6 +150,8 @@ typedef struct skep_volume_1 {
    *   path?            path     Where it is published, when that is the same for all holders.
    *                             Default: not published, or not the same.
    *   status?          object   Human-readable details, shown by `volume inspect`.
+   *   snapshots?       [LocalSnapshot]
+   *                             Those of a local volume. list may leave them out.
    * Errors:
    *   NOTFOUND  there is no such volume
    * [reads volume] */
@@ -303,7 +323,8 @@ typedef struct skep_volume_1 {
   skep_call unfence;
 
   /* Keeps the data as a power cut would leave it. Succeeds if the snapshot exists. Requires
-   * remove_snapshot.
+   * remove_snapshot. For a local volume it is no controller call, and removing the volume removes its
+   * snapshots.
    *
    * Request SnapshotVolume:
    *   volume    id
@@ -323,6 +344,45 @@ typedef struct skep_volume_1 {
    * Request: SnapshotVolume
    * [changes volume] [120 s] [optional] [removes] [controller] */
   skep_call remove_snapshot;
+
+  /* Writes a snapshot of a local volume to the FIFO, in any format that receive reads. The driver may
+   * block a thread for it, but must notice when the call is cancelled.
+   *
+   * Request TransferSnapshot:
+   *   volume    id
+   *   handle    json
+   *   snapshot  id
+   *   base?     id    A snapshot that both nodes have. Only the difference to it travels.
+   *   fifo      path  A FIFO whose ends the host holds open.
+   * Errors:
+   *   NOTFOUND   there is no such volume, snapshot or base
+   *   EXHAUSTED  the volume needs the space that the snapshot holds
+   * [waits volume] [optional] */
+  skep_call send;
+
+  /* Adds a snapshot to a volume without holders, from what send has written on another node. That
+   * node may be hostile, so the stream must reach nothing but the new snapshot. After a success the
+   * snapshot outlasts a power cut; after an error or a crash it doesn't exist. The other snapshots stay
+   * as they are. The volume's own files are undefined until revert.
+   *
+   * Request: TransferSnapshot
+   * Errors:
+   *   NOTFOUND   there is no such volume or base
+   *   EXISTS     the volume has that snapshot
+   *   INVALID    the stream is cut or damaged
+   *   EXHAUSTED  it would take space that volumes with holders may need
+   * [waits volume] [optional] */
+  skep_call receive;
+
+  /* Replaces the files of a local volume by those of its snapshot, which stays. After a crash the volume
+   * has the old files or the new.
+   *
+   * Request: SnapshotVolume
+   * Errors:
+   *   NOTFOUND  there is no such volume or snapshot
+   *   BUSY      it has holders
+   * [changes volume] [120 s] [optional] */
+  skep_call revert;
 } skep_volume_1;
 
 #ifdef __cplusplus

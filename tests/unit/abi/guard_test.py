@@ -26,7 +26,7 @@ import check
 
 NEXT_MINOR = ("abi.h", "#define SKEP_ABI_MINOR 0", "#define SKEP_ABI_MINOR 1")
 THIS_MINOR = ("abi.h", "#define SKEP_ABI_MINOR 1", "#define SKEP_ABI_MINOR 0")
-LAST_OF_VOLUME = "  skep_call remove_snapshot;\n"
+LAST_OF_VOLUME = "  skep_call revert;\n"
 NONE, ALL = set(), {"lock", "coverage"}
 LAYOUT = {"lock"}
 

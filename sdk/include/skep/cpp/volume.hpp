@@ -78,8 +78,8 @@ inline VolumeUsage folder_usage(const std::string& path) {
   return usage;
 }
 
-// The base class of volume drivers. Override create, remove, list and publish. remove() is called
-// only for a volume that nothing uses, and a forced detach() only for a node that is fenced (cut
+// The base class of volume drivers. Override create, remove, list and publish. remove() and revert()
+// are called only for a volume that nothing uses, and a forced detach() only for a node that is fenced (cut
 // off from the storage).
 class VolumeDriver : public VolumeOperations {
  public:
@@ -154,12 +154,17 @@ class VolumeDriver : public VolumeOperations {
     validate(request);
     return create(request);
   }
+  void require_no_holders(const std::string& volume) const {
+    const std::vector<std::string> holders = holders_of(volume);
+    if (!holders.empty()) throw Failure(SKEP_E_BUSY, "volume " + volume + " is held by " + holders.front());
+  }
   void serve_remove(const RemoveVolume& request) final {
-    const std::vector<std::string> holders = holders_of(request.volume);
-    if (!holders.empty()) {
-      throw Failure(SKEP_E_BUSY, "volume " + request.volume + " is held by " + holders.front());
-    }
+    require_no_holders(request.volume);
     VolumeOperations::serve_remove(request);
+  }
+  void serve_revert(const SnapshotVolume& request) final {
+    require_no_holders(request.volume);
+    revert(request);
   }
   // Returns one page of volumes, sorted by name. The page token is the last name returned, so a
   // volume that exists throughout is listed once, even if others are created or removed.
