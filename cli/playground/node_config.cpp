@@ -75,6 +75,8 @@ path = {}
 path = {}
 [plugins.net-cni.config]
 config_dir = {}
+[plugins.volume-btrfs]
+path = {}
 [plugins.volume-local]
 path = {}
 )";
@@ -82,7 +84,8 @@ path = {}
   return fmt::format(kText, quoted(node.dir / "data"), quoted(node.run_dir()), node.name,
                      quoted(node.api_socket()), plugin("runtime-containerd"),
                      quoted(node.containerd_socket()), plugin("net-bridge"), plugin("net-vxlan"),
-                     plugin("net-cni"), quoted(node.dir / "net-cni"), plugin("volume-local"));
+                     plugin("net-cni"), quoted(node.dir / "net-cni"), plugin("volume-btrfs"),
+                     plugin("volume-local"));
 }
 
 std::string rbd_toml(const Layout& layout) {

@@ -15,7 +15,7 @@ namespace skep::model {
 // The file names of skep's own drivers, without ".so", for is_among().
 inline constexpr std::string_view kShippedDrivers =
     "lb-ebpf lb-ipvs net-bridge net-cni net-vxlan runtime-containerd "
-    "volume-csi volume-local volume-rbd volume-rexray";
+    "volume-btrfs volume-csi volume-local volume-rbd volume-rexray";
 
 // The names of DriverKind, in its order, as in the interface "skep.NAME/1".
 inline constexpr std::array<std::string_view, 5> kDriverKindNames = {"-", "runtime", "network",

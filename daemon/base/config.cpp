@@ -444,6 +444,7 @@ Config default_config() {
   config.plugins["net-cni"] = {"net-cni", "net-cni.so", "", "{}"};
   name_shipped_network_drivers(config);
   add_shipped_balancers(config);
+  config.plugins["volume-btrfs"] = {"volume-btrfs", "volume-btrfs.so", "", "{}"};
   config.plugins["volume-local"] = {"volume-local", "volume-local.so", "", "{}"};
   return config;
 }
@@ -704,6 +705,10 @@ path = "net-cni.so"
 # Keeps volumes in folders of its own; the driver "local" of docker.
 [plugins.volume-local]
 path = "volume-local.so"
+
+# Keeps volumes that have snapshots, as the label skep.standby needs them.
+[plugins.volume-btrfs]
+path = "volume-btrfs.so"
 )";
 
 std::string default_config_text() {

@@ -50,6 +50,7 @@ run_packages='
 containers: containerd runc tini
 certificates for HTTPS: uacme
 scheduled backups: restic
+standby copies of volumes: btrfs-progs
 the playground: docker-registry busybox-static iproute2 nftables procps curl ca-certificates
 volumes that nodes share: rclone fuse3
 '

@@ -1,0 +1,42 @@
+// Creates, copies and deletes btrfs subvolumes, by the kernel's ioctls.
+//
+// Paths are absolute. All functions block, may run on any thread, and throw std::system_error.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <filesystem>
+
+#include "sdk/os/descriptor.hpp"
+
+namespace skep::volume_btrfs {
+
+namespace fs = std::filesystem;
+using Uuid = std::array<uint8_t, 16>;
+
+// Throws errno, unless `succeeded`. The message is "can't ACTION PATH".
+void check(bool succeeded, const char* action, const fs::path& path);
+// Follows no symbolic link at the end of the path.
+Descriptor open_folder(const fs::path& path);
+
+void create_subvolume(const fs::path& path);
+enum class Access : uint8_t { read_only, writable };
+// The snapshot has all that was written before the call, and is on the disk when the call returns.
+void snapshot_subvolume(const fs::path& from, const fs::path& to, Access access);
+void make_read_only(const fs::path& path);
+// Deletes a subvolume with all that are nested in it. Their space is freed later. Succeeds if nothing
+// is at `path`.
+void delete_subvolume(const fs::path& path);
+// A snapshot has an empty folder in place of each nested subvolume.
+bool has_nested_subvolume(const fs::path& path);
+// Waits until all renames and deletions in the file system of `folder` are on the disk.
+void commit(const fs::path& folder);
+// Begins to free the space of deleted subvolumes, which btrfs would otherwise put off for half a minute.
+void free_deleted(const fs::path& folder);
+
+Uuid uuid_of(const fs::path& path);
+// Has `btrfs receive` take this writable subvolume for its copy of the one with `uuid`.
+void pose_as_copy_of(const fs::path& path, const Uuid& uuid);
+
+}  // namespace skep::volume_btrfs
