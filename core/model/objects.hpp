@@ -668,6 +668,8 @@ struct Task {
   // The task has failed, and didn't just repeat the failure of its predecessor. Its log is the one
   // most likely to have the cause, so the history keeps it while the failures go on.
   bool is_first_failure = false;
+  // The driver for the plain volumes that the task creates, if its node can use that one. Empty: local.
+  std::string volume_driver{};
   bool operator==(const Task&) const = default;
 
   // Whether the managers want the task to run, now or later. A wanted task may already have ended.

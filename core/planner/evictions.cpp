@@ -8,6 +8,7 @@
 //    never learns of it.
 //  - If its node is drained or violates its constraints, a task of a start-first service serves
 //    until its replacement runs. A global service's task has no replacement, and stops at once.
+//  - If its node is drained and a feature moves its data, it serves until that feature stops it.
 //  - If its node shuts down, so does a task without data whose service has several replicas.
 //
 // The restart rules (core/orchestrator/restart.hpp) decide what happens to the slot. When a
@@ -28,6 +29,7 @@
 #include "core/planner/deadlines.hpp"
 #include "core/planner/module.hpp"
 #include "core/rules/constraint.hpp"
+#include "core/rules/features.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/project_folders.hpp"
 #include "core/scheduler/groups.hpp"
@@ -42,6 +44,9 @@ namespace {
 using model::Task;
 using model::TaskState;
 using orchestrator::RestartCause;
+
+// How often a task that waits for a feature to move its data is checked again.
+constexpr model::Nanoseconds kDataMoveCheckPeriod = std::chrono::seconds(5);
 
 // Whether the task may store data in a volume or a bind-mounted directory. A writable bind mount
 // counts as a directory until the node reports that the task binds only files.
@@ -360,8 +365,12 @@ class Evictions final : public Module {
     const store::Row<model::Service> service = draft.service(task.service);
     const bool run_is_over =
         service && (service->is_dormant() || !model::of_current_run(*service, task));
-    const bool may_stay = !replaced && !run_is_over && can_run && !task.ended() &&
-                          !node.is_drained() && !task.status.interrupted;
+    // A person has given the slot a copy of its data on another node, which may not take it yet.
+    const auto data = can_run ? scheduler::volume_node_of(draft, task) : std::nullopt;
+    const bool data_has_moved = data && data->claim->node != task.node &&
+                                !data->claim->moved_task && !data->claim->former_hostname.empty();
+    const bool may_stay = !replaced && !data_has_moved && !run_is_over && can_run &&
+                          !task.ended() && !node.is_drained() && !task.status.interrupted;
     if (may_stay && node.is_down()) return watch(task);
     Task settled = task;
     settled.stops_for.lost_node = false;
@@ -376,6 +385,9 @@ class Evictions final : public Module {
   }
 
   void check_leaving(store::Draft& draft, const Task& task, model::WallTime now) {
+    const store::Row<model::Node> node = draft.node(task.node);
+    if (node->is_drained() && !node->is_shutting_down() && model::moves_with_its_data(draft, task))
+      return watch(task, now + kDataMoveCheckPeriod);
     if (!serves_until_replaced(draft, task, now)) {
       return orchestrator::restart(draft, task, RestartCause::node_drained, now, ids_);
     }

@@ -45,6 +45,8 @@ class Module {
   virtual void on_secret(const store::View&, const Change<model::Secret>&) {}
   virtual void on_service(const store::View&, const Change<model::Service>&) {}
   virtual void on_claim(const store::View&, const Change<model::VolumeClaim>&) {}
+  virtual void on_record(const store::View&, const Change<model::VolumeRecord>&) {}
+  virtual void on_standby(const store::View&, const Change<model::Standby>&) {}
   virtual void on_volume_lease(const store::View&, const Change<model::VolumeLease>&) {}
   virtual void on_volume(const store::View&, const Change<model::ClusterVolume>&) {}
   virtual void on_task(const store::View&, const Change<model::Task>&) {}

@@ -136,6 +136,11 @@ class Placement final : public Module {
     retry_all_ |= !change.after;
   }
 
+  void on_standby(const store::View&, const Change<model::Standby>& change) override {
+    const auto& [before, after] = change;
+    retry_all_ |= before && (!after || after->copies.size() < before->copies.size());
+  }
+
   void on_volume(const store::View&, const Change<model::ClusterVolume>&) override {
     retry_all_ = true;
   }

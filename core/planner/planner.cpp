@@ -139,6 +139,8 @@ bool Planner::notify_modules(store::Draft& draft) {
     notify(modules_, &Module::on_secret, draft, change);
     notify(modules_, &Module::on_service, draft, change);
     notify(modules_, &Module::on_claim, draft, change);
+    notify(modules_, &Module::on_record, draft, change);
+    notify(modules_, &Module::on_standby, draft, change);
     notify(modules_, &Module::on_volume_lease, draft, change);
     notify(modules_, &Module::on_volume, draft, change);
     notify(modules_, &Module::on_task, draft, change);

@@ -58,6 +58,16 @@ bool guards_data(const Labels& labels) {
   });
 }
 
+bool needs_snapshots(const Labels& service_labels) {
+  return std::ranges::any_of(feature_labels_in(service_labels), &FeatureLabel::needs_snapshots);
+}
+
+bool moves_with_its_data(const store::View& view, const Task& task) {
+  return std::ranges::any_of(feature_rules(), [&](const FeatureRules* feature) {
+    return feature->moves_data_of && feature->moves_data_of(view, task);
+  });
+}
+
 Status features_admit(const store::View& view, const ServiceSpec& spec,
                       const std::set<std::string>& changing) {
   for (const FeatureRules* feature : feature_rules()) {

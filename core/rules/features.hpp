@@ -55,6 +55,9 @@ struct FeatureLabel {
   // Whether all labels that begin with `name` and a dot belong to it too, unless they have their own
   // FeatureLabel. A spec with any of them counts as having this label.
   bool has_sublabels = false;
+  // Whether the service's volumes need snapshots. Its new plain volumes, and those of its placement
+  // group, then get kSnapshotVolumeDriver. Its replicas wait for their data, as with skep.volumes=pin.
+  bool needs_snapshots = false;
 };
 
 // A write that only its feature understands. Any manager forwards it to the leader.
@@ -107,6 +110,9 @@ struct FeatureRules {
   // Creates its planner module, which runs after addresses are allocated and before tasks are
   // placed. `ids` outlives the module.
   std::unique_ptr<planner::Module> (*make_module)(IdSource& ids) = nullptr;
+  // Whether the feature can take the task's local volumes to another node. If so, a drain leaves it to
+  // the feature to stop the task.
+  bool (*moves_data_of)(const store::View& view, const Task& task) = nullptr;
   // Carries out a FeatureRequest on the leader. `data` is untrusted. An error discards the draft.
   Status (*apply)(store::Draft& draft, std::string_view data, IdSource& ids,
                   WallTime now) = nullptr;
@@ -133,6 +139,10 @@ Labels data_labels_in(const Labels& labels);
 Status validate_data_labels(const Labels& labels);
 // Whether one of `labels` says that the data matters (FeatureLabel::guards_data).
 bool guards_data(const Labels& labels);
+// Whether one of a service's labels has FeatureLabel::needs_snapshots.
+bool needs_snapshots(const Labels& service_labels);
+// Whether any feature says so. See FeatureRules::moves_data_of.
+bool moves_with_its_data(const store::View& view, const Task& task);
 
 // Asks each feature whether a service may get `spec`. See FeatureRules::admit_service.
 Status features_admit(const store::View& view, const ServiceSpec& spec,

@@ -129,6 +129,11 @@ std::string volume_driver_name(std::string_view name) {
   return std::string(name);
 }
 
+bool is_plain_volume(const VolumeDriverConfig& driver) {
+  return driver.options.empty() && (volume_driver_name(driver.name) == kLocalVolumeDriver ||
+                                    driver.name == kSnapshotVolumeDriver);
+}
+
 Status validate_volume_name(std::string_view name) {
   if (name.size() < 2) {
     return refuse("volume name is too short, names should be at least two alphanumeric characters");

@@ -21,6 +21,12 @@ inline constexpr size_t kVolumeNameLengthMax = 128;  // the driver contract's li
 // Docker's name for the volume driver that every node has, and the plugin that implements it.
 inline constexpr std::string_view kLocalVolumeDriver = "local";
 inline constexpr std::string_view kLocalVolumePlugin = "volume-local";
+// The driver that takes the place of `local` for a volume that needs snapshots.
+inline constexpr std::string_view kSnapshotVolumeDriver = "volume-btrfs";
+
+// Whether such a volume is just a folder that skep keeps on a node. A mount that asks for a plain volume
+// of `local` accepts any plain volume.
+bool is_plain_volume(const VolumeDriverConfig& driver);
 
 // Converts a user-supplied volume driver name to Docker's: "" and "volume-local" become "local".
 // Other names are unchanged.

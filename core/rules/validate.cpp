@@ -362,7 +362,8 @@ Result<Nanoseconds> progress_deadline(const Labels& service_labels) {
 
 Result<std::optional<VolumePolicy>> parse_volume_policy(const ServiceSpec& spec) {
   const auto label = spec.labels.find(std::string(kVolumesLabel));
-  if (label == spec.labels.end()) return std::nullopt;
+  if (label == spec.labels.end())
+    return needs_snapshots(spec.labels) ? std::optional(VolumePolicy::pin) : std::nullopt;
   if (label->second == "pin") return VolumePolicy::pin;
   if (label->second == "share" && !is_global(spec.mode)) return VolumePolicy::pin;
   if (label->second == "move" && !is_global(spec.mode)) return VolumePolicy::move;

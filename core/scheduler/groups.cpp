@@ -8,6 +8,7 @@
 #include <tuple>
 
 #include "core/base/text.hpp"
+#include "core/rules/features.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/platforms.hpp"
 #include "core/rules/project_folders.hpp"
@@ -454,7 +455,9 @@ Result<std::set<model::NodeId>> nodes_to_avoid(const store::View& view, const Pl
 std::string drain_warning(const store::View& view, const model::Node& node) {
   std::set<std::string> present, pinned, held;
   view.each_task_of_node(node.id, [&](const store::Row<Task>& task) {
-    if (task->ended() || task->desired == model::TaskState::remove) return;
+    if (task->ended() || task->desired == model::TaskState::remove ||
+        model::moves_with_its_data(view, *task))
+      return;
     present.insert(task->service_name);
     const std::optional<VolumeNode> own = volume_node_of(view, *task);
     if (own && own->policy == model::VolumePolicy::pin && own->claim->node == node.id)

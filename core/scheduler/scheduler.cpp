@@ -10,7 +10,9 @@
 #include <utility>
 
 #include "core/base/printable.hpp"
+#include "core/rules/features.hpp"
 #include "core/rules/local_volumes.hpp"
+#include "core/rules/mounts.hpp"
 #include "core/rules/networks.hpp"
 #include "core/rules/platforms.hpp"
 #include "core/rules/project_folders.hpp"
@@ -181,6 +183,15 @@ void expect_volumes(const store::View& view, Task& task, ExpectedVolumes expecte
   });
   task.expected_volumes = std::move(expected.names);
   task.awaits_expected_volumes = expected.are_awaited;
+}
+
+// See Task::volume_driver. `spec` is the service's current one.
+std::string volume_driver_for(const model::ServiceSpec& spec, const PlacementGroup& group) {
+  const auto needs = [](const auto& one) {
+    return model::needs_snapshots(one.second.spec->labels);
+  };
+  const bool any = model::needs_snapshots(spec.labels) || std::ranges::any_of(group.members, needs);
+  return std::string(any ? model::kSnapshotVolumeDriver : "");
 }
 
 // Places the tasks of one service and spec. The references must outlive this object.
@@ -478,6 +489,7 @@ class SpecPass {
     Task task = at_node(*before, node, now_);
     task.generic_resources = *loads_.all().at(node).generic_share(demand_.reserved);
     task.volumes = demand_.volumes.volumes;
+    task.volume_driver = volume_driver_;
     if (model::volume_policy(*current_) != model::VolumePolicy::move)
       expected.add_awaited_by_others(draft_, task);
     budget_.charge(expected.names.size() / kNamesPerWrite * store::kReadsPerWrite);
@@ -504,6 +516,7 @@ class SpecPass {
   store::Row<model::ServiceSpec> current_;  // the service's spec; that of the tasks may be older
   PlacementGroup group_;
   GroupSite site_;
+  const std::string volume_driver_ = volume_driver_for(*current_, group_);
   Placed placed_;
   Refusals unsuitable_;  // from nodes_to_avoid()
   // The cached result of nodes_to_avoid(), for placing the first task of a group.
@@ -562,6 +575,7 @@ bool share_place(store::Draft& draft, const Task& old, const Task& next, model::
   placed.start_at = now;
   placed.start_after = old.id;
   placed.volumes = demand.volumes.volumes;
+  placed.volume_driver = volume_driver_for(*draft.spec_of(*draft.service(next.service)), group);
   ExpectedVolumes expected{old.expected_volumes,
                            old.awaits_expected_volumes && old.status.state < TaskState::starting};
   expected.add_shared(draft, next, site);

@@ -10,6 +10,7 @@
 #include "core/rules/constraint.hpp"
 #include "core/rules/volume_steps.hpp"
 #include "core/scheduler/volume_nodes.hpp"
+#include "core/store/volume_records.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::scheduler {
@@ -247,6 +248,15 @@ Status heed_leases(const store::View& view, const Task& task, VolumeFit& fit) {
   return free;
 }
 
+// A standby copy has its volume's name, and can't be mounted.
+void bar_nodes_with_copies(const store::View& view, const Task& task, VolumeFit& fit) {
+  if (!view.first<model::Standby>([](const auto&) { return true; })) return;
+  Task unpinned = task;
+  unpinned.slot.node = {};
+  for (const std::string& name : store::slot_volumes(view, unpinned))
+    fit.barred.merge(store::nodes_with_copy(view, name));
+}
+
 // Fails if a restore has begun to replace a volume of `task`, and hasn't finished. `fit` has the
 // cluster volumes that were chosen for the task.
 Status heed_restores(const store::View& view, const Task& task, const VolumeFit& fit) {
@@ -275,6 +285,7 @@ Result<VolumeFit> VolumeChooser::fit(const Task& task) {
   if (mounts.empty() && !model::keeps_anonymous_volumes(spec->labels)) return fit;
   fit.only = task.slot.node;
   SKEP_TRY(heed_leases(draft_, task, fit));
+  bar_nodes_with_copies(draft_, task, fit);
   for (uint32_t index = 0; index < mounts.size(); ++index) {
     const model::Mount& mount = mounts[index];
     if (!mount.is_volume() || mount.source.empty()) continue;

@@ -56,6 +56,7 @@ struct Problem {
   // topic have one cause. If it is empty, the check's name is the topic.
   std::string_view topic{};
   model::NodeId caused_by{};  // a node that is down, if that is why a service lacks tasks
+  std::string command{};      // that mends it, for a notification; empty: there is no single one
 };
 
 // The topic of a service whose tasks don't run or don't answer, and that of a node that is down.

@@ -88,6 +88,18 @@ void ClockStep::move(TableOf<model::VolumeLease>& holds) const {
   move_times(holds, [this](auto& hold, auto set) { set(hold.expires_at, timer(hold.expires_at)); });
 }
 
+void ClockStep::move(TableOf<model::Standby>& standbys) const {
+  // A copy must never look younger than it is, so its time moves however old it is.
+  const auto shifted = [this](model::WallTime time) { return time ? time + (to - from) : time; };
+  move_times(standbys, [&](auto& row, auto set) {
+    for (auto* time : {&row.meta.created_at, &row.begun_at, &row.ended_at})
+      set(*time, shifted(*time));
+    for (auto& copy : row.copies) {
+      for (auto* time : {&copy.taken_at, &copy.failed_at}) set(*time, shifted(*time));
+    }
+  });
+}
+
 void ClockStep::move(Table<uint64_t, Row<AnsweredRequest>>& answers) const {
   move_times(answers, [this](auto& answer, auto set) { set(answer.at, timer(answer.at)); });
 }

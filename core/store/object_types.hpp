@@ -22,6 +22,7 @@
 #include "core/model/cluster_volume.hpp"
 #include "core/model/objects.hpp"
 #include "core/model/stack.hpp"
+#include "core/model/standby.hpp"
 #include "core/model/volume_record.hpp"
 
 namespace skep::proto {
@@ -35,6 +36,7 @@ class RemovedNode;
 class Secret;
 class Service;
 class StackRevision;
+class Standby;
 class Task;
 class VolumeClaim;
 class VolumeLease;
@@ -60,6 +62,7 @@ enum class Kind : uint8_t {
   removed_node = 13,
   certificate = 14,
   volume_record = 15,
+  standby = 16,
 };
 
 // The traits of an object type T:
@@ -133,6 +136,9 @@ template <>
 struct ObjectType<model::VolumeRecord> : StoredAs<Kind::volume_record, proto::VolumeRecord> {};
 
 template <>
+struct ObjectType<model::Standby> : StoredAs<Kind::standby, proto::Standby> {};
+
+template <>
 struct ObjectType<model::ClusterVolume> : StoredAs<Kind::volume, proto::ClusterVolume> {
   static const std::string& name(const model::ClusterVolume& row) { return row.spec.name; }
   static bool same_spec(const model::ClusterVolume& a, const model::ClusterVolume& b) {
@@ -160,7 +166,7 @@ struct ObjectTypeList {};
 using ObjectTypes =
     ObjectTypeList<model::Cluster, model::Network, model::Config, model::Secret, model::Certificate,
                    model::Node, model::RemovedNode, model::Service, model::StackRevision,
-                   model::VolumeRecord, model::VolumeClaim, model::VolumeLease,
+                   model::VolumeRecord, model::VolumeClaim, model::VolumeLease, model::Standby,
                    model::ClusterVolume, model::Task>;
 
 template <class T>

@@ -50,6 +50,7 @@ struct Visibility {
     const Row<model::Service> service = whole->service_by_name(row.service);
     return service ? shows(*service) : has_volume(row.node, row.volume);
   }
+  bool shows(const model::Standby& row) const { return has_volume(row.node, row.name); }
   bool shows(const model::VolumeLease& row) const {
     return row.node && std::ranges::all_of(row.volumes, [&](const std::string& name) {
              return has_volume(row.node, name);

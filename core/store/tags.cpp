@@ -156,4 +156,10 @@ Tags tags_of(const View&, const model::VolumeRecord& record) {
   return tags;
 }
 
+Tags tags_of(const View&, const model::Standby& standby) {
+  Tags tags = {name_tag(standby.name)};
+  for (const std::string& service : standby.services) tags.push_back(mounted_by_tag(service));
+  return tags;
+}
+
 }  // namespace skep::store

@@ -55,6 +55,7 @@ std::string claim_tag(const std::string& volume);
 std::string claim_tag(const std::string& volume, uint64_t slot);
 // These return the index keys for finding the records of volumes that a service has mounted: all of
 // them, or the anonymous ones of one slot on one node. Records have a name_tag() too.
+// Standbys have both.
 std::string mounted_by_tag(const std::string& service);
 std::string mounted_by_tag(const std::string& service, uint64_t slot, model::NodeId node);
 
@@ -87,6 +88,7 @@ Tags tags_of(const View& view, const model::StackRevision& revision);
 Tags tags_of(const View& view, const model::Certificate& certificate);
 Tags tags_of(const View& view, const model::VolumeClaim& claim);
 Tags tags_of(const View& view, const model::VolumeRecord& record);
+Tags tags_of(const View& view, const model::Standby& standby);
 template <class T>
 Tags tags_of(const View&, [[maybe_unused]] const T& row) {
   if constexpr (Named<T>) return {name_tag(ObjectType<T>::name(row))};

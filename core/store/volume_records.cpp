@@ -103,6 +103,24 @@ std::vector<Row<VolumeRecord>> records_on(const View& view, model::NodeId node) 
   return records;
 }
 
+Row<model::Standby> standby_of(const View& view, model::NodeId node, const std::string& name) {
+  for (const Row<model::Standby>& row : view.tagged<model::Standby>(name_tag(name))) {
+    if (row->name == name && row->node == node && !row->retired) return row;
+  }
+  return nullptr;
+}
+
+std::set<model::NodeId> nodes_with_copy(const View& view, const std::string& name) {
+  std::set<model::NodeId> nodes;
+  for (const Row<model::Standby>& row : view.tagged<model::Standby>(name_tag(name))) {
+    for (const model::StandbyCopy& copy : row->copies) {
+      const Row<VolumeRecord> own = view.get(model::record_id(copy.node, name));
+      if (row->name == name && !(own && own->filled)) nodes.insert(copy.node);
+    }
+  }
+  return nodes;
+}
+
 bool is_lost(const View& view, const VolumeRecord& record) {
   const Row<model::Node> node = view.node(record.node);
   return record.state == VolumeRecord::State::gone || !node || node->has_left();

@@ -27,6 +27,12 @@ std::vector<Row<model::VolumeRecord>> records_named(const View& view, const std:
 // The records of one node, which may have been removed.
 std::vector<Row<model::VolumeRecord>> records_on(const View& view, model::NodeId node);
 
+// The standby row of the live volume `name` on `node`, or null. Retired rows don't count.
+Row<model::Standby> standby_of(const View& view, model::NodeId node, const std::string& name);
+// The nodes that have, or may have, a standby copy of a volume with this name. That leaves out those on
+// which an administrator has since filled a volume of that name.
+std::set<model::NodeId> nodes_with_copy(const View& view, const std::string& name);
+
 // Whether the recorded data can no longer be reached: it is gone, or its node has left the cluster.
 bool is_lost(const View& view, const model::VolumeRecord& record);
 

@@ -20,6 +20,7 @@
 #include "core/model/cluster_volume.hpp"
 #include "core/model/objects.hpp"
 #include "core/model/stack.hpp"
+#include "core/model/standby.hpp"
 #include "core/model/volume_record.hpp"
 #include "core/rules/files.hpp"
 
@@ -53,6 +54,8 @@
   X(ServiceSpec, "service spec")         \
   X(StackChange, "stack change")         \
   X(StackRevision, "revision")           \
+  X(Standby, "standby")                  \
+  X(StandbyChange, "standby change")     \
   X(Task, "task")                        \
   X(TaskSpec, "task spec")               \
   X(TaskStatus, "status")                \

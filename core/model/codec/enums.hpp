@@ -10,6 +10,7 @@
 #include "core/model/codec/node.pb.h"
 #include "core/model/codec/service.pb.h"
 #include "core/model/codec/task.pb.h"
+#include "core/model/standby.hpp"
 #include "core/model/volume_record.hpp"
 
 namespace skep::codec {
@@ -159,5 +160,14 @@ inline constexpr model::VolumeRecord::State kLast<model::VolumeRecord::State> =
 template <>
 inline constexpr model::VolumeNews::Kind kLast<model::VolumeNews::Kind> =
     model::VolumeNews::Kind::removed;
+template <>
+inline constexpr model::StandbyFailure::Kind kLast<model::StandbyFailure::Kind> =
+    model::StandbyFailure::Kind::lacks_base;
+template <>
+inline constexpr model::StandbyChange::Kind kLast<model::StandbyChange::Kind> =
+    model::StandbyChange::Kind::end;
+template <>
+inline constexpr model::StandbyChange::Job kLast<model::StandbyChange::Job> =
+    model::StandbyChange::Job::release;
 
 }  // namespace skep::codec

@@ -644,6 +644,7 @@ void fields(auto& visit, Is<model::Task> auto& value) {
   SKEP_FIELD_AS(stops_for.rebalance, stops_for_rebalance);
   SKEP_FIELD(gave_up);
   SKEP_FIELD(is_first_failure);
+  SKEP_FIELD(volume_driver);
   SKEP_FIELD(expected_volumes);
   SKEP_FIELD(awaits_expected_volumes);
   visit(OrNone{value.returns_to}, SKEP_WIRE(returns_to));

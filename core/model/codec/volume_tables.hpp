@@ -51,6 +51,60 @@ void fields(auto& visit, Is<model::VolumeNews> auto& value) {
   SKEP_FIELD(record);
 }
 
+void fields(auto& visit, Is<model::StandbyCopy> auto& value) {
+  SKEP_FIELD(node);
+  SKEP_FIELD(hostname);
+  SKEP_FIELD(snapshot);
+  SKEP_FIELD_AS(taken_at, taken_at_unix_ns);
+  SKEP_FIELD(lacks_base);
+  SKEP_FIELD(keep_before);
+  SKEP_FIELD(obsolete);
+  SKEP_FIELD_AS(failed_at, failed_at_unix_ns);
+}
+
+void fields(auto& visit, Is<model::StandbyFailure> auto& value) {
+  SKEP_FIELD(kind);
+  visit(OrNone{value.node}, SKEP_WIRE(node));
+  SKEP_FIELD(text);
+}
+
+void fields(auto& visit, Is<model::Standby> auto& value) {
+  SKEP_FIELD(id);
+  SKEP_FIELD(meta);
+  SKEP_FIELD(name);
+  SKEP_FIELD(node);
+  SKEP_FIELD(hostname);
+  SKEP_FIELD(set);
+  SKEP_FIELD(services);
+  SKEP_FIELD_AS(period, period_ns);
+  SKEP_FIELD(driver);
+  SKEP_FIELD(epoch);
+  SKEP_FIELD_AS(begun_at, begun_at_unix_ns);
+  SKEP_FIELD_AS(ended_at, ended_at_unix_ns);
+  SKEP_FIELD_AS(took, took_ns);
+  SKEP_FIELD(copies);
+  visit(OrNone{value.move_to}, SKEP_WIRE(move_to));
+  SKEP_FIELD(catch_ups);
+  visit(OrNone{value.lease}, SKEP_WIRE(lease));
+  SKEP_FIELD(failure);
+  SKEP_FIELD(failures);
+  SKEP_FIELD(retired);
+}
+
+void fields(auto& visit, Is<model::StandbyChange::Row> auto& value) {
+  SKEP_FIELD(id);
+  SKEP_FIELD(epoch);
+}
+
+void fields(auto& visit, Is<model::StandbyChange> auto& value) {
+  SKEP_FIELD(kind);
+  SKEP_FIELD(job);
+  SKEP_FIELD(rows);
+  SKEP_FIELD(epoch);
+  visit(OrNone{value.node}, SKEP_WIRE(node));
+  SKEP_FIELD(failure);
+}
+
 void fields(auto& visit, Is<model::Topology> auto& value) {
   SKEP_FIELD(segments);
 }

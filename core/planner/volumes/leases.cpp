@@ -15,6 +15,7 @@
 #include "core/scheduler/filters.hpp"
 #include "core/scheduler/groups.hpp"
 #include "core/scheduler/volume_nodes.hpp"
+#include "core/store/volume_records.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::planner {
@@ -148,25 +149,6 @@ std::vector<std::string> companions_of(const store::View& view, const VolumeClai
   return names;
 }
 
-Status check_can_run(const store::View& view, const model::Service& service,
-                     const store::Row<model::Node>& node) {
-  scheduler::NodeLoad load;
-  load.node = node;
-  size_t copies = 0;
-  view.each_task_of_node(node->id, [&](const store::Row<Task>& task) {
-    load.add(view, *task);
-    copies += task->service == service.id && !task->ended();
-  });
-  const store::Row<model::ServiceSpec> spec = view.spec_of(service);
-  scheduler::Refusals refused;
-  if (refused.passes(scheduler::demand_of(view, *spec, {service.id, service.spec_version}),
-                     {load, copies})) {
-    return {};
-  }
-  return fail(ErrorKind::conflict, "service " + service.name + " can't run on " +
-                                       node->description.hostname + ": " + refused.reasons());
-}
-
 Status check_may_leave_bind(const model::ServiceSpec& spec, const std::string& path) {
   if (model::volume_policy(spec) == model::VolumePolicy::move) return {};
   return fail(ErrorKind::conflict, "service " + spec.name + " also has data in " + path +
@@ -275,11 +257,7 @@ class VolumeLeases final : public Module {
         continue;
       }
       first_end_ = std::min(first_end_.value_or(lease->expires_at), lease->expires_at);
-      if (!lease->excludes_tasks()) continue;
-      for (const store::Row<Task>& seen : tasks_under_lease(draft, *lease)) {
-        if (const store::Row<Task> task = store::live_task(draft, {seen->id}))
-          orchestrator::restart(draft, *task, orchestrator::RestartCause::displaced, now, ids_);
-      }
+      if (lease->excludes_tasks()) displace_users(draft, *lease, ids_, now);
     }
   }
 
@@ -329,26 +307,68 @@ Status end_volume_lease(store::Draft& draft, model::VolumeLeaseId id, model::Nod
   if (moved_to && !node) return fail(ErrorKind::not_found, "node " + moved_to.str() + " not found");
   draft.erase(id);
   if (!node) return {};
-  for (const store::Row<VolumeClaim>& before : claims_on(draft, lease->node)) {
-    if (std::ranges::count(lease->volumes, before->volume) == 0) continue;
+  SKEP_TRY(check_no_copies(draft, lease->volumes, *node));
+  hand_over_volumes(draft, *lease, *node);
+  return {};
+}
+
+Status check_no_copies(const store::View& view, const std::vector<std::string>& names,
+                       const model::Node& node) {
+  for (const std::string& name : names) {
+    if (store::nodes_with_copy(view, name).contains(node.id))
+      return fail(ErrorKind::conflict, node.shown_name() + " has a standby copy of volume " + name +
+                                           "; see `skep standby ls`, or choose another node");
+  }
+  return {};
+}
+
+void hand_over_volumes(store::Draft& draft, const VolumeLease& lease, const model::Node& to) {
+  for (const store::Row<VolumeClaim>& before : claims_on(draft, lease.node)) {
+    if (std::ranges::count(lease.volumes, before->volume) == 0) continue;
     VolumeClaim claim = *before;
-    claim.node = moved_to;
-    claim.former_hostname = std::exchange(claim.hostname, node->description.hostname);
+    claim.node = to.id;
+    claim.former_hostname = std::exchange(claim.hostname, to.description.hostname);
     claim.moved_task = {};
     draft.put(std::move(claim));
   }
-  for (const std::string& name : lease->volumes) {
-    const store::Row<model::VolumeRecord> before = draft.get(model::record_id(lease->node, name));
+  for (const std::string& name : lease.volumes) {
+    const store::Row<model::VolumeRecord> before = draft.get(model::record_id(lease.node, name));
     if (!before) continue;
     model::VolumeRecord record = *before;
-    record.id = model::record_id(moved_to, name);
-    record.node = moved_to;
-    record.hostname = node->description.hostname;
+    record.id = model::record_id(to.id, name);
+    record.node = to.id;
+    record.hostname = to.description.hostname;
     record.state = model::VolumeRecord::State::confirmed;
     draft.erase(before->id);
     draft.put(std::move(record));
   }
-  return {};
+}
+
+void displace_users(store::Draft& draft, const VolumeLease& lease, model::IdSource& ids,
+                    model::WallTime now) {
+  for (const store::Row<Task>& seen : tasks_under_lease(draft, lease)) {
+    if (const store::Row<Task> task = store::live_task(draft, {seen->id}))
+      orchestrator::restart(draft, *task, orchestrator::RestartCause::displaced, now, ids);
+  }
+}
+
+Status check_can_run(const store::View& view, const model::Service& service,
+                     const store::Row<model::Node>& node) {
+  scheduler::NodeLoad load;
+  load.node = node;
+  size_t copies = 0;
+  view.each_task_of_node(node->id, [&](const store::Row<Task>& task) {
+    load.add(view, *task);
+    copies += task->service == service.id && !task->ended();
+  });
+  const store::Row<model::ServiceSpec> spec = view.spec_of(service);
+  scheduler::Refusals refused;
+  if (refused.passes(scheduler::demand_of(view, *spec, {service.id, service.spec_version}),
+                     {load, copies})) {
+    return {};
+  }
+  return fail(ErrorKind::conflict, "service " + service.name + " can't run on " +
+                                       node->description.hostname + ": " + refused.reasons());
 }
 
 std::string lease_wait_reason(const store::View& view, const VolumeLease& lease) {

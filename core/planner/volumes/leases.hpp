@@ -27,8 +27,21 @@ Result<model::VolumeLeaseId> lease_volumes(store::Draft& draft, model::VolumeLea
                                            model::IdSource& ids, model::WallTime now);
 
 // Ends a reservation of volumes. If `moved_to` is set, updates the volumes' records and claims to
-// say that their data is now on that node. Errors: not_found.
+// say that their data is now on that node. Errors: not_found; those of check_no_copies().
 Status end_volume_lease(store::Draft& draft, model::VolumeLeaseId id, model::NodeId moved_to);
+
+// The two halves of a move, for the volumes and the node that `lease` names. It need not be stored. The
+// first replaces the tasks that use them there, and the second says that their data is now on `to`.
+void displace_users(store::Draft& draft, const model::VolumeLease& lease, model::IdSource& ids,
+                    model::WallTime now);
+void hand_over_volumes(store::Draft& draft, const model::VolumeLease& lease, const model::Node& to);
+
+// Fails with `conflict` if `node` has a standby copy under one of these names.
+Status check_no_copies(const store::View& view, const std::vector<std::string>& names,
+                       const model::Node& node);
+// Fails with `conflict`, and the scheduler's reasons, if `node` couldn't take one more task of `service`.
+Status check_can_run(const store::View& view, const model::Service& service,
+                     const store::Row<model::Node>& node);
 
 // Returns why the holder of `lease` can't use the volume yet, for example because a task must stop
 // first. Empty if the volume is ready for it.

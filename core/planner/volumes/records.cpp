@@ -11,6 +11,7 @@
 
 #include "core/planner/module.hpp"
 #include "core/rules/features.hpp"
+#include "core/rules/mounts.hpp"
 #include "core/rules/project_folders.hpp"
 #include "core/rules/volume_devices.hpp"
 #include "core/store/volume_records.hpp"
@@ -58,7 +59,10 @@ VolumeRecord merged(const store::View& view, const VolumeRecord& stored,
   const bool may_change =
       has_local_data ? (is_relabelled || !assigned.shared) && others_agree(view, row, assigned)
                      : !has_other_share;
-  if (assigned.driver && may_change) {
+  const bool is_as_plain = has_local_data && row.driver && assigned.driver &&
+                           model::is_plain_volume(*row.driver) &&
+                           model::is_plain_volume(*assigned.driver);
+  if (assigned.driver && may_change && !is_as_plain) {
     row.driver = assigned.driver;
     if (has_label)
       row.labels.insert_or_assign(std::string(model::kSharedLabel),
@@ -184,7 +188,9 @@ void record_volumes(store::Draft& draft, const Seen& seen) {
         draft.erase(id);
     } else if (stored || !source.empty() || !has_too_many_anonymous(draft, task)) {
       // While a task is stopping, a user may forget its row, or a restore may settle it.
-      if (!stored && !task.wanted() && (seen.had_started || store::is_silent(draft, task.node)))
+      if (!stored && !task.wanted() &&
+          (seen.had_started || store::is_silent(draft, task.node) ||
+           store::nodes_with_copy(draft, assigned.name).contains(task.node)))
         continue;
       VolumeRecord row = stored ? *stored : assigned;
       // The labels that a removed service had last are more recent than its tasks'.
@@ -220,6 +226,7 @@ void drop_unguarded(store::Draft& draft, model::NodeId node) {
     return model::guards_data(store::labels_of(draft, mount));
   };
   for (const store::Row<VolumeRecord>& row : store::records_on(draft, node)) {
+    if (store::standby_of(draft, node, row->name)) continue;
     if (row->unwritten ||
         (!model::guards_data(row->labels) && std::ranges::none_of(row->mounts, is_guarded)))
       draft.erase(row->id);

@@ -132,7 +132,9 @@ Answer plan_move(Context& context, const Request& request, Exchange&) {
     const std::string& name = request.parameter("name");
     SKEP_TRY_ASSIGN(from,
                     from ? from : lost_volume_node(*store, name, request.query_value("lost")));
-    SKEP_TRY_ASSIGN(json["Volumes"], planner::volumes_to_move(*store, name, from, to));
+    SKEP_TRY_ASSIGN(const auto names, planner::volumes_to_move(*store, name, from, to));
+    SKEP_TRY(planner::check_no_copies(*store, names, *store->node(to)));
+    json["Volumes"] = names;
     json["From"] = from.str();
     return {};
   };

@@ -81,8 +81,7 @@ void note_settings(const CaptureNote& found, Copy& copy) {
   model::Labels options = found.driver.options;
   copy.size_option = model::label_value(options, "size").substr(0, 32);
   options.erase("size");
-  copy.has_settings =
-      !options.empty() || model::volume_driver_name(found.driver.name) != model::kLocalVolumeDriver;
+  copy.has_settings = !model::is_plain_volume({found.driver.name, options});
   copy.is_file = found.type == CaptureNote::Type::file;
   size_t bytes = 0;
   for (const auto& [name, value] : found.labels) {

@@ -290,7 +290,8 @@ std::vector<std::string> uncovered(const store::View& view, const std::vector<Ho
   };
   for (const auto& service : view.tagged<model::Service>(store::label_tag(kBackupLabel))) {
     const store::Row<model::ServiceSpec> spec = view.spec_of(*service);
-    if (model::guards_data(spec->labels) && !with_data.contains(service->name) &&
+    if (model::guards_data(model::data_labels_in(spec->labels)) &&
+        !with_data.contains(service->name) &&
         std::ranges::none_of(spec->task.container.mounts, may_hold_data))
       names.insert("service " + service->name + " (it has no named volume)");
     if (!with_data.contains(service->name) || model::keeps_anonymous_volumes(spec->labels))

@@ -41,6 +41,7 @@ std::string key_of(const status::Subject& subject, std::string_view topic) {
 }
 
 std::string command_for(const status::Problem& problem) {
+  if (!problem.command.empty()) return problem.command;
   if (problem.topic != status::kTasksTopic && problem.check != status::Check::updates)
     return "skep status";
   return (problem.task ? "skep service logs " : "skep service ps --no-trunc ") +
@@ -53,6 +54,7 @@ struct Sighting {
   const status::Problem* problem = nullptr;
   bool is_consequence = false;       // of a node that is down, whose incident speaks for it
   std::set<std::string> services{};  // that are this one's consequences
+  const Incident* remedy = nullptr;  // the first consequence that one command mends
 };
 
 }  // namespace
@@ -115,7 +117,10 @@ class IncidentTracker::Look {
           seen_.find(key_of({"node", seen.problem->caused_by.str()}, status::kDownTopic));
       if (!seen.problem->caused_by || node == seen_.end()) continue;
       seen.is_consequence = true;
-      node->second.services.insert(seen.problem->subject.name);
+      if (seen.problem->subject.kind == "service")
+        node->second.services.insert(seen.problem->subject.name);
+      if (!seen.problem->command.empty() && !node->second.remedy)
+        node->second.remedy = &seen.incident;
       node->second.incident.is_critical |= seen.incident.is_critical;
     }
     for (auto& [key, seen] : seen_) {
@@ -125,6 +130,11 @@ class IncidentTracker::Look {
           ", which affects " + *seen.services.begin() +
           (others == 0 ? ""
                        : fmt::format(" and {} more service{}", others, others == 1 ? "" : "s"));
+    }
+    for (auto& [key, seen] : seen_) {
+      if (!seen.remedy) continue;
+      seen.incident.what += "; " + seen.remedy->what;
+      seen.incident.command = seen.remedy->command;
     }
   }
 

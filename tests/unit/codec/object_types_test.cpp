@@ -208,6 +208,38 @@ TEST_CASE("news of a volume round-trips with its record") {
   sample_is_full<proto::VolumeNews>(news);
 }
 
+TEST_CASE("a standby and a change of it round-trip") {
+  using namespace skep::model;
+  const StandbyFailure failure{StandbyFailure::Kind::lacks_base, {{3, 4}}, "it broke"};
+  const StandbyCopy copy{{{5, 6}}, "node2", 7, {8}, true, 9, true, {10}};
+  const Standby row{{{1, 2}},
+                    samples::task().meta,
+                    "data",
+                    {{3, 4}},
+                    "node1",
+                    "db.1",
+                    {"db"},
+                    Nanoseconds(1),
+                    VolumeDriverConfig{"disk", {{"a", "b"}}},
+                    2,
+                    {3},
+                    {4},
+                    Nanoseconds(5),
+                    {copy},
+                    {{5, 6}},
+                    1,
+                    {{7, 8}},
+                    failure,
+                    1,
+                    true};
+  survives<proto::Standby>(row);
+  sample_is_full<proto::Standby>(row);
+  const StandbyChange change{
+      StandbyChange::Kind::end, StandbyChange::Job::release, {{row.id, 2}}, 3, {{5, 6}}, failure};
+  survives<proto::StandbyChange>(change);
+  sample_is_full<proto::StandbyChange>(change);
+}
+
 TEST_CASE("a volume claim round-trips, also before its first move") {
   model::VolumeClaim claim{{{1, 2}}, samples::task().meta, "db", 1, "data", {{3, 4}}, "b", "a",
                            {{5, 6}}};

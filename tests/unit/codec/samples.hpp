@@ -303,6 +303,7 @@ inline model::Task task() {
   t.status.interrupted = true;
   t.returns_to = t.node;
   t.is_first_failure = true;
+  t.volume_driver = "volume-btrfs";
   t.status.unwritten_folders = {"web_conf"};
   t.status.reloaded_version = 2;
   t.status.conditions.set(
