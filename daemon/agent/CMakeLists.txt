@@ -13,7 +13,7 @@ skep_library(skep_agent
     containers/container_files.cpp containers/container_request.cpp containers/container_table.cpp
     containers/exec_streams.cpp containers/log_reader.cpp containers/log_request.cpp containers/resolv_conf.cpp
     containers/former_logs.cpp containers/stdio_streams.cpp
-    copies/capture.cpp copies/node_copies.cpp
+    copies/capture.cpp copies/node_copies.cpp copies/snapshots.cpp
     images/image_config.cpp images/node_images.cpp images/task_images.cpp
     lifecycle/container_controller.cpp lifecycle/dead_mounts.cpp lifecycle/files_step.cpp lifecycle/health_step.cpp
     lifecycle/folder_steps.cpp lifecycle/image_step.cpp lifecycle/mounts_step.cpp lifecycle/network_step.cpp

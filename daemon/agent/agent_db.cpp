@@ -36,6 +36,7 @@ static void from_json(const nlohmann::json& in, WallTime& at) {
   in.get_to(at.unix_ns);
 }
 SKEP_STORED_FIELDS(Cidr, address.bits, prefix)
+SKEP_STORED_FIELDS(VolumeMark, standby, epoch, role)
 
 }  // namespace skep::model
 
@@ -73,7 +74,7 @@ NLOHMANN_JSON_SERIALIZE_ENUM(VolumeStage, {{VolumeStage::intended, "intended"},
                                            {VolumeStage::made, "made"},
                                            {VolumeStage::leaving, "leaving"}})
 SKEP_STORED_FIELDS(StoredVolume, driver, options, labels, created_at, stage, handle, path, owner,
-                   holders, stopped, cluster, created_for_task_on)
+                   holders, stopped, cluster, created_for_task_on, mark)
 
 namespace {
 

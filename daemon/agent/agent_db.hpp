@@ -26,7 +26,7 @@
 
 #include "core/base/result.hpp"
 #include "core/health/health.hpp"
-#include "core/model/objects.hpp"
+#include "core/model/standby.hpp"
 #include "daemon/agent/assignments.hpp"
 #include "daemon/agent/standalone/standalone_spec.hpp"
 #include "daemon/base/async/blocking_work.hpp"
@@ -119,6 +119,7 @@ struct StoredVolume {
   // If a task's mount has created the volume, the node id that this machine had then. Empty once a
   // person has filled the volume or asked for it.
   std::string created_for_task_on{};
+  model::VolumeMark mark{};
   bool operator==(const StoredVolume&) const = default;
 };
 

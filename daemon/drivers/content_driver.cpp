@@ -90,10 +90,6 @@ asio::awaitable<Status> empty_fifo(TransferFifo& fifo, const Sink& sink) {
   }
 }
 
-// A function that starts a driver call whose data passes through the FIFO at the path `fifo`.
-template <class T>
-using FifoCall = std::function<Client::Reply<T>(const std::string& fifo)>;
-
 // Runs a driver call, and feeds it the bytes of `source` through a FIFO.
 template <class T>
 Client::Reply<T> feed(std::string folder, Source source, FifoCall<T> call) {
@@ -106,8 +102,13 @@ Client::Reply<T> feed(std::string folder, Source source, FifoCall<T> call) {
   co_return std::get<0>(std::move(first));
 }
 
-// Runs a driver call, and passes the bytes that it writes to a FIFO on to `sink`.
-asio::awaitable<Status> drain(std::string folder, Sink sink, FifoCall<void> call) {
+std::optional<std::vector<Mount>> mounts_of(const ContainerPath& where) {
+  return where.mounts ? std::optional(driver_mounts(*where.mounts)) : std::nullopt;
+}
+
+}  // namespace
+
+asio::awaitable<Status> drain_fifo(std::string folder, Sink sink, FifoCall<void> call) {
   using namespace asio::experimental::awaitable_operators;
   const asio::any_io_executor loop = co_await asio::this_coro::executor;
   TransferFifo fifo(loop);
@@ -118,11 +119,9 @@ asio::awaitable<Status> drain(std::string folder, Sink sink, FifoCall<void> call
   co_return std::get<0>(first);
 }
 
-std::optional<std::vector<Mount>> mounts_of(const ContainerPath& where) {
-  return where.mounts ? std::optional(driver_mounts(*where.mounts)) : std::nullopt;
+asio::awaitable<Status> feed_fifo(std::string folder, Source source, FifoCall<void> call) {
+  return feed<void>(std::move(folder), std::move(source), std::move(call));
 }
-
-}  // namespace
 
 asio::awaitable<Result<std::vector<Blob>>> ContentDriver::stat(std::vector<std::string> digests) {
   return runtime_.content_stat(std::move(digests));
@@ -133,7 +132,7 @@ asio::awaitable<Result<ImageManifest>> ContentDriver::manifest(std::string refer
 }
 
 asio::awaitable<Status> ContentDriver::read(std::string digest, int64_t offset, Sink sink) {
-  return drain(folder_, std::move(sink), [=, this](const std::string& fifo) {
+  return drain_fifo(folder_, std::move(sink), [=, this](const std::string& fifo) {
     return runtime_.content_read(digest, offset, fifo);
   });
 }
@@ -156,7 +155,7 @@ asio::awaitable<Result<std::vector<LoadedImage>>> ContentDriver::load(Source sou
 }
 
 asio::awaitable<Status> ContentDriver::save(std::vector<std::string> references_or_ids, Sink sink) {
-  return drain(folder_, std::move(sink), [=, this](const std::string& fifo) {
+  return drain_fifo(folder_, std::move(sink), [=, this](const std::string& fifo) {
     return runtime_.content_save(references_or_ids, fifo);
   });
 }
@@ -179,7 +178,7 @@ asio::awaitable<Result<FileFacts>> FilesDriver::stat(ContainerPath where) {
 }
 
 asio::awaitable<Status> FilesDriver::read(ContainerPath where, Sink sink) {
-  return drain(folder_, std::move(sink), [=, this](const std::string& fifo) {
+  return drain_fifo(folder_, std::move(sink), [=, this](const std::string& fifo) {
     return runtime_.file_read(where.id, where.path, mounts_of(where), fifo);
   });
 }

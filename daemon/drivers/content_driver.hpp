@@ -19,6 +19,15 @@ using Source = std::function<boost::asio::awaitable<Result<std::optional<std::st
 // Receives the next chunk of data, of 64 KiB at most. Returns false to end the transfer.
 using Sink = std::function<boost::asio::awaitable<bool>(std::string)>;
 
+// A function that starts a driver call whose data passes through the FIFO at the path `fifo`.
+template <class T>
+using FifoCall = std::function<Client::Reply<T>(const std::string& fifo)>;
+
+// These run a driver call with a new FIFO in `folder`. The first passes what the driver writes on to
+// `sink`, and the second feeds it the bytes of `source`.
+boost::asio::awaitable<Status> drain_fifo(std::string folder, Sink sink, FifoCall<void> call);
+boost::asio::awaitable<Status> feed_fifo(std::string folder, Source source, FifoCall<void> call);
+
 // Whether an image is protected from being removed when the disk fills.
 enum class Keep : uint8_t { no, yes };
 

@@ -64,6 +64,13 @@ asio::awaitable<Result<std::string>> VolumeDriver::scope() {
   co_return has.scope;
 }
 
+asio::awaitable<Result<SnapshotSupport>> VolumeDriver::snapshot_support() {
+  if (!plugin()) co_return SnapshotSupport::none;
+  SKEP_CO_TRY_ASSIGN(const VolumeCapabilities has, co_await capabilities());
+  if (!has.snapshots) co_return SnapshotSupport::none;
+  co_return has.sends ? SnapshotSupport::sends : SnapshotSupport::local;
+}
+
 asio::awaitable<Result<std::string>> VolumeDriver::create(CreateVolume request) {
   if (plugin() && !plugin()->facts().known) SKEP_CO_TRY(co_await capabilities());
   SKEP_CO_TRY(check_options(request.options));

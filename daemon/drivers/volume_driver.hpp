@@ -16,12 +16,16 @@ namespace skep::drivers {
 RestorePlan::Object restored_volume(const std::string& volume, const std::string& handle,
                                     const std::vector<std::string>& holders);
 
+// What a driver can do with the snapshots of its local volumes.
+enum class SnapshotSupport : uint8_t { none, local, sends };
+
 class VolumeDriver : public VolumeClient {
  public:
   using VolumeClient::VolumeClient;
 
   // "local" or "global", from the driver's capabilities.
   virtual Reply<std::string> scope();
+  Reply<SnapshotSupport> snapshot_support();
 
   virtual Reply<std::string> create(CreateVolume request);  // -> handle
   // `force`: remove even if the data is unreachable.

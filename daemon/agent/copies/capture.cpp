@@ -2,7 +2,8 @@
 //
 // Each volume has a CopyRecord for as long as it is mounted, so a crash resumes its containers as
 // after any other copy. Once the staging copies are complete, the records go: the upload then keeps
-// no volume from being used, moved or removed.
+// no volume from being used, moved or removed. A snapshot, if the driver has them, takes the place of a
+// staging copy.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <list>
@@ -49,6 +50,10 @@ class NodeCopies::Capture final : public VolumeCapture {
       co_return fail(taken.error());
     }
     SKEP_CO_TRY(co_await resume_if_done());
+    for (Part& part : parts_) {
+      if (part.snapshot && part.record && !holds_containers_)
+        warn_on_error(co_await copies_.end_copy(*std::exchange(part.record, nullptr)));
+    }
     co_return !holds_containers_;
   }
 
@@ -60,8 +65,11 @@ class NodeCopies::Capture final : public VolumeCapture {
     const archiver::Head request{archiver::Kind::data};
     const ArchiveProcess::Patience patience{
         ArchiveProcess::kStepMax, holds_containers_ ? kStallWhilePaused : kStallWhileRunning};
-    Status sent = co_await part->process.send(request, "");
+    Status sent;
+    if (part->snapshot && !part->is_read) sent = co_await open_snapshot(*part);
+    if (sent) sent = co_await part->process.send(request, "");
     if (sent) sent = co_await part->process.send_to(part->copy, archiver::Kind::staged, patience);
+    if (sent && part->snapshot) sent = co_await copies_.check_snapshot(*part->snapshot);
     part->is_read = true;
     const Status resumed = co_await resume_if_done();
     co_return sent ? resumed : sent;
@@ -74,6 +82,7 @@ class NodeCopies::Capture final : public VolumeCapture {
     for (Part& part : parts_) {
       co_await part.process.end();
       if (part.record) warn_on_error(co_await copies_.end_copy(*part.record));
+      if (part.snapshot) co_await copies_.remove_snapshot(*part.snapshot);
     }
     parts_.clear();
   }
@@ -90,6 +99,8 @@ class NodeCopies::Capture final : public VolumeCapture {
     bool is_ready = false;  // its first pass has ended
     bool is_staged = false;
     bool is_read = false;  // send() has been called
+    bool has_snapshots = false;
+    std::optional<BackupSnapshot> snapshot;
   };
 
   asio::awaitable<Result<CapturedVolume>> prepare(Part& part) {
@@ -109,6 +120,19 @@ class NodeCopies::Capture final : public VolumeCapture {
     found.type = record.part.empty() || record.part == "." ? Type::folder : Type::file;
     SKEP_CO_TRY_ASSIGN(const std::string path,
                        co_await copies_.mount_for(part.copy, record, Access::read));
+    part.has_snapshots = co_await copies_.try_snapshot(record);
+    if (part.has_snapshots) {
+      const std::vector<std::string> measure = copies_.command("measure", record, path);
+      VolumeCopy counting = part.copy;
+      counting.while_wanted = std::identity();
+      counting.progress = [&](VolumeSize size) {
+        found.bytes = size.bytes;
+        return part.copy.progress(size);
+      };
+      SKEP_CO_TRY(co_await copies_.send_files(counting, measure));
+      found.is_staged = part.is_ready = true;
+      co_return found;
+    }
     const std::string spool = part.is_live() ? "" : node_.options.data_dir;
     SKEP_CO_TRY(
         part.process.start({node_.options.archive_program, "capture", path, spool, record.part}));
@@ -119,6 +143,17 @@ class NodeCopies::Capture final : public VolumeCapture {
     found.is_staged = part.process.head().has_data;
     part.is_ready = true;
     co_return found;
+  }
+
+  // Takes the part's process through both passes, which copy nothing without a spool.
+  asio::awaitable<Status> open_snapshot(Part& part) {
+    SKEP_CO_TRY(
+        part.process.start({node_.options.archive_program, "capture", part.snapshot->path, ""}));
+    const archiver::Head commit{archiver::Kind::commit};
+    SKEP_CO_TRY(co_await part.process.wait_for(archiver::Kind::room, ArchiveProcess::kFlushMax));
+    SKEP_CO_TRY(co_await part.process.send(commit, ""));
+    SKEP_CO_TRY(co_await part.process.wait_for(archiver::Kind::room, ArchiveProcess::kStepMax));
+    co_return Status();
   }
 
   // A paused container can't stop cleanly, so those to stop come first.
@@ -138,7 +173,7 @@ class NodeCopies::Capture final : public VolumeCapture {
   asio::awaitable<Status> complete_copies() {
     archiver::Head commit{archiver::Kind::commit};
     std::string mapped;
-    if (holds_containers_) {
+    if (holds_containers_ && !std::ranges::all_of(parts_, &Part::has_snapshots)) {
       ArchiveProcess scan(node_.loop);
       SKEP_CO_TRY(scan.start({node_.options.archive_program, "mapped", "", ""}));
       const auto found = co_await scan.wait_for(archiver::Kind::room, ArchiveProcess::kStepMax);
@@ -149,6 +184,12 @@ class NodeCopies::Capture final : public VolumeCapture {
     }
     const ArchiveProcess::Patience patience{ArchiveProcess::kStepMax, ArchiveProcess::kStepMax};
     for (Part& part : parts_) {
+      if (part.has_snapshots) {
+        SKEP_CO_TRY_ASSIGN(part.snapshot, co_await copies_.take_snapshot(part.record->volume,
+                                                                         part.record->holder));
+        part.is_staged = true;
+        continue;
+      }
       SKEP_CO_TRY(co_await part.process.send(commit, mapped));
       SKEP_CO_TRY(co_await part.process.send_to(part.copy, archiver::Kind::room, patience));
       part.is_staged = part.process.head().has_data;

@@ -25,8 +25,8 @@
 
 namespace skep::agent {
 
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(CopyRecord, volume, holder, of_cluster, created, staging, paused,
-                                   stopped, part, folder)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(CopyRecord, volume, holder, of_cluster, created,
+                                                staging, paused, stopped, part, folder, converting)
 
 namespace {
 
@@ -114,10 +114,17 @@ asio::awaitable<Status> NodeCopies::run(VolumeCopy copy) {
   if (excludes_users(copy.users)) node_.volumes.reserve(name, record->holder);
   const bool reads =
       copy.action == VolumeCopy::Action::measure || copy.action == VolumeCopy::Action::backup;
-  asio::awaitable<Status> work = reads ? read(copy, *record) : write(copy, *record);
-  const Status done = co_await async::catching(std::move(work));
+  std::optional<BackupSnapshot> snapshot;
+  asio::awaitable<Status> work = reads ? read(copy, *record, snapshot) : write(copy, *record);
+  Status done = co_await async::catching(std::move(work));
   const bool names_volume = record->mount_failed;
   const Status ended = co_await end_copy(*record);
+  if (snapshot) {
+    const std::vector<std::string> pack = command("pack", CopyRecord(), snapshot->path);
+    if (done) done = co_await async::catching(send_files(copy, pack));
+    if (done) done = co_await check_snapshot(*snapshot);
+    co_await remove_snapshot(*snapshot);
+  }
   if (!done && names_volume) co_return done;
   if (!done) co_return fail(done.error().within("volume " + name));
   if (!ended) co_return fail(ended.error().within("after volume " + name + " was copied"));
@@ -191,7 +198,8 @@ asio::awaitable<Result<archiver::PathType>> NodeCopies::locate(const VolumeCopy&
   co_return found.type;
 }
 
-asio::awaitable<Status> NodeCopies::read(const VolumeCopy& copy, CopyRecord& record) {
+asio::awaitable<Status> NodeCopies::read(const VolumeCopy& copy, CopyRecord& record,
+                                         std::optional<BackupSnapshot>& snapshot) {
   if (model::names_a_bind(record.volume)) {
     SKEP_CO_TRY(co_await locate(copy, record, archiver::PathType::missing));
     if (record.part.empty()) co_return fail(ErrorKind::not_found, "no folder or file is there");
@@ -199,16 +207,30 @@ asio::awaitable<Status> NodeCopies::read(const VolumeCopy& copy, CopyRecord& rec
     SKEP_CO_TRY(node_.volumes.find(record.volume));  // mounting would make it
   }
   SKEP_CO_TRY_ASSIGN(const std::string path, co_await mount_for(copy, record, Access::read));
-  SKEP_CO_TRY(co_await suspend_users(copy, record));
+  bool has_snapshots = copy.action == VolumeCopy::Action::backup &&
+                       (copy.users == VolumeUsers::warn || copy.users == VolumeUsers::pause);
+  if (has_snapshots) has_snapshots = co_await try_snapshot(record);
+  if (!has_snapshots || copy.users == VolumeUsers::pause)
+    SKEP_CO_TRY(co_await suspend_users(copy, record));
   const model::WallTime since = node_.options.clock();
-  const char* action = copy.action == VolumeCopy::Action::measure ? "measure" : "pack";
+  if (has_snapshots) {
+    SKEP_CO_TRY_ASSIGN(snapshot, co_await take_snapshot(record.volume, record.holder));
+  } else {
+    const char* action = copy.action == VolumeCopy::Action::measure ? "measure" : "pack";
+    SKEP_CO_TRY(co_await send_files(copy, command(action, record, path)));
+  }
+  co_return excludes_users(copy.users) ? check_unused(record.volume, since) : Status();
+}
+
+asio::awaitable<Status> NodeCopies::send_files(const VolumeCopy& copy,
+                                               std::vector<std::string> command) {
   const ArchiveProcess::Patience patience{ArchiveProcess::kStepMax, ArchiveProcess::kStepMax};
   ArchiveProcess process(node_.loop);
-  Status done = process.start(command(action, record, path));
+  Status done = process.start(std::move(command));
   if (done)
     done = co_await copy.while_wanted(process.send_to(copy, archiver::Kind::done, patience));
   co_await process.end();
-  co_return done&& excludes_users(copy.users) ? check_unused(record.volume, since) : done;
+  co_return done;
 }
 
 asio::awaitable<Status> NodeCopies::write(const VolumeCopy& copy, CopyRecord& record) {
@@ -262,6 +284,10 @@ asio::awaitable<Result<std::string>> NodeCopies::prepare_target(const VolumeCopy
     if (record.created) SKEP_CO_TRY(co_await save(record));
     auto wanted = copy.volume;
     wanted.labels.erase(kOriginMark);
+    // A plain volume must be restored on a node without btrfs too.
+    if (wanted.driver == model::kSnapshotVolumeDriver && wanted.options.empty())
+      wanted.preferred_driver =
+          std::exchange(wanted.driver, std::string(model::kLocalVolumeDriver));
     SKEP_CO_TRY_ASSIGN(const Volume volume, co_await node_.volumes.find_or_create(wanted));
     if (copy.is_move && volume.options != copy.volume.options)
       co_return fail(ErrorKind::conflict, "it exists there with other options: remove that first");
@@ -414,7 +440,7 @@ asio::awaitable<Status> NodeCopies::save(CopyRecord record) {
   return node_.disk.run(
       [record, path = folder_ + name, in_memory = run_folder_ + name]() -> Status {
         const std::unique_ptr<storage::FileSystem> files = storage::machine_files();
-        const bool changes_files = record.created || record.staging;
+        const bool changes_files = record.created || record.staging || record.converting;
         if (changes_files || !record.paused.empty() || !record.stopped.empty()) {
           const std::string text = nlohmann::json(record).dump();
           const Status saved = storage::replace_file(*files, path, text);
@@ -449,9 +475,11 @@ Status NodeCopies::load() {
 void NodeCopies::begin() {
   for (auto at = records_.begin(); at != records_.end();)  // each erases its own record
     node_.background.start(recover_later(at++->second));
+  node_.background.start(remove_old_snapshots());
 }
 
 asio::awaitable<Status> NodeCopies::recover(CopyRecord& record) {
+  if (record.converting) SKEP_CO_TRY(co_await settle_conversion(record));
   SKEP_CO_TRY(co_await recover_files(record));
   node_.volumes.unreserve(record.volume);
   SKEP_CO_TRY(co_await resume_users(record));  // before the release, which would empty a tmpfs

@@ -14,6 +14,7 @@
 #include "daemon/agent/lifecycle/step.hpp"
 #include "daemon/agent/standalone/standalone_containers.hpp"
 #include "daemon/agent/volumes/archive_process.hpp"
+#include "daemon/agent/volumes/volume_snapshots.hpp"
 
 namespace skep::agent {
 
@@ -29,6 +30,7 @@ struct CopyRecord {
   // The `part` of skep-archive's protocol, and the folder that has it. Set for a bind once it is found.
   std::string part{};
   std::string folder{};
+  bool converting = false;    // two drivers may have the volume (VolumeSnapshots::convert)
   bool mount_failed = false;  // not stored; the error of a mount names the volume already
 };
 
@@ -45,6 +47,7 @@ class NodeCopies final : public VolumeCopies {
 
   asio::awaitable<Status> run(VolumeCopy copy) override;
   std::unique_ptr<VolumeCapture> capture() override;
+  VolumeSnapshots& snapshots() override;
   asio::awaitable<Status> set_spare(std::string volume, bool spare) override;
   asio::awaitable<Result<std::string>> why_taken(std::string volume) override;
 
@@ -55,7 +58,23 @@ class NodeCopies final : public VolumeCopies {
 
  private:
   enum class Access : uint8_t { read, write };
-  class Capture;  // capture.cpp
+  class Capture;    // capture.cpp
+  class Snapshots;  // snapshots.cpp
+
+  // A snapshot that a backup reads in place of its volume. These methods are in snapshots.cpp.
+  struct BackupSnapshot {
+    std::string volume, name, path;
+  };
+  // Whether the volume can have a snapshot. Finds out by making one, which also flushes the volume, so
+  // that the next is quick.
+  asio::awaitable<bool> try_snapshot(const CopyRecord& record);
+  asio::awaitable<Result<BackupSnapshot>> take_snapshot(std::string volume, std::string name);
+  // Fails if the snapshot is gone, as when its driver needed the space. What was read may then be a part.
+  asio::awaitable<Status> check_snapshot(BackupSnapshot snapshot);
+  asio::awaitable<void> remove_snapshot(BackupSnapshot snapshot);
+  asio::awaitable<void> remove_old_snapshots();
+  // Ends a conversion: undoes it if the original is still there, and otherwise completes it.
+  asio::awaitable<Status> settle_conversion(CopyRecord& record);
 
   // Waits a few seconds for the volume's previous copy, and adds a record for `copy`. Fails with
   // `busy` if there are `records_max` already.
@@ -80,7 +99,10 @@ class NodeCopies final : public VolumeCopies {
   // The arguments of skep-archive for `action` on the volume that is mounted at `path`.
   std::vector<std::string> command(const char* action, const CopyRecord& record,
                                    const std::string& path) const;
-  asio::awaitable<Status> read(const VolumeCopy& copy, CopyRecord& record);
+  // If the volume has snapshots, may set `snapshot` instead of reading.
+  asio::awaitable<Status> read(const VolumeCopy& copy, CopyRecord& record,
+                               std::optional<BackupSnapshot>& snapshot);
+  asio::awaitable<Status> send_files(const VolumeCopy& copy, std::vector<std::string> command);
   asio::awaitable<Status> write(const VolumeCopy& copy, CopyRecord& record);
   // Mounts the volume for a restore, and creates it if it is missing. Fails if the volume lacks
   // space, or has data that may not be replaced.
@@ -119,6 +141,10 @@ class NodeCopies final : public VolumeCopies {
   const std::string run_folder_ = node_.options.run_dir + "/copies/";  // used on a full disk
   std::map<std::string, CopyRecord> records_;                          // by volume
   async::Signal ended_{node_.loop};
+  std::unique_ptr<VolumeSnapshots> snapshots_;  // made on first use
+  // Begins the names of this process's snapshots for backups, so that older ones can be told from them.
+  const std::string snapshot_prefix_ =
+      "backup-" + std::to_string(node_.options.clock().unix_ns) + "-";
 };
 
 }  // namespace skep::agent

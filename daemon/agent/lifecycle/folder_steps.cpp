@@ -156,7 +156,7 @@ asio::awaitable<Result<FolderLook>> look_at_folder(NodeContext& node, std::strin
                                                    std::string stamp) {
   const async::NameLocks::Guard lock = co_await node.filling.hold(name);
   SKEP_CO_TRY_ASSIGN(const Volume volume, node.volumes.find(name));
-  if (volume.driver != model::kLocalVolumeDriver || !volume.options.empty() || volume.path.empty())
+  if (!model::is_plain_volume({volume.driver, volume.options}) || volume.path.empty())
     co_return fail(ErrorKind::invalid, "volume " + name + " isn't a plain folder");
   const std::vector<std::string> words = {node.options.archive_program, "look", volume.path, stamp};
   SKEP_CO_TRY_ASSIGN(const ArchiverReply look, co_await ask_archiver(words, archiver::Kind::room));

@@ -67,8 +67,9 @@ class MountsStep final : public ContainerStep {
         SKEP_CO_TRY(check_not_foreign(mount));
         warn_if_removed(mount);
         SKEP_CO_TRY_ASSIGN(PublishedVolume volume,
-                           co_await container_.node.volumes.publish(container_.config.id, mount,
-                                                                    container_.config.task_node));
+                           co_await container_.node.volumes.publish(
+                               container_.config.id, mount, container_.config.task_node,
+                               container_.config.volume_driver));
         made.source = std::move(volume.path);
         made.volume = std::move(volume.name);
         made.populate = !mount.volume || !mount.volume->no_copy;

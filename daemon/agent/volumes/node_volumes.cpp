@@ -46,6 +46,18 @@ bool is_plain_folder(std::string_view driver, const std::map<std::string, std::s
   return model::volume_driver_name(driver) == model::kLocalVolumeDriver && options.empty();
 }
 
+// Refuses to mount a standby copy, and unseals a volume that is mounted for writing.
+Status heed_mark(StoredVolume& row, const model::Mount& mount) {
+  using Role = model::VolumeMark::Role;
+  if (row.mark.role == Role::copy)
+    return fail(ErrorKind::conflict,
+                "volume " + row.name +
+                    " is a standby copy on this node; take it over with `skep standby promote`, or "
+                    "remove it with `skep volume rm`");
+  if (!mount.read_only) row.mark.role = Role::live;
+  return {};
+}
+
 VolumeSpec wish_of(const std::string& name, const model::Mount& mount) {
   VolumeSpec wish;
   wish.name = name;
@@ -108,8 +120,9 @@ std::set<std::string> NodeVolumes::users(const StoredVolume& row) {
 }
 
 Volume NodeVolumes::shown(const StoredVolume& row) const {
-  Volume volume{row.name, row.driver, row.options, row.labels, row.created_at,
-                row.path, "local",    users(row),  row.cluster};
+  Volume volume{row.name, row.driver, row.options, row.labels,  row.created_at,
+                row.path, "local",    users(row),  row.cluster, row.mark};
+  if (row.mark.role == model::VolumeMark::Role::copy) volume.labels[kStandbyCopyLabel] = "";
   for (const auto& driver : drivers_.all()) {
     if (driver->named.name == row.driver) volume.scope = driver->scope;
   }
@@ -177,6 +190,31 @@ asio::awaitable<Result<NodeVolumes::Driver*>> NodeVolumes::choose(std::string na
 asio::awaitable<Result<StoredVolume>> NodeVolumes::ensure(VolumeSpec wish, std::string owner,
                                                           model::NodeId task_node) {
   SKEP_CO_TRY(model::validate_volume_name(wish.name));
+  const bool wants_plain = is_plain_folder(wish.driver, wish.options);
+  // The other driver of plain volumes may be about to list one of this name.
+  if (const Result<Driver*> other = drivers_.find(model::kSnapshotVolumeDriver);
+      other && wants_plain && owner.empty() && !table_.find(wish.name)) {
+    const Status listed = co_await drivers_.ready(**other, wish.name);
+    if (!listed && !(*other)->told) co_return fail(listed.error());
+  }
+  if (wants_plain && !wish.preferred_driver.empty() && !table_.find(wish.name)) {
+    if (wish.driver.empty()) SKEP_CO_TRY(co_await drivers_.await_inventories());
+    VolumeSpec preferred = wish;
+    if (!table_.find(wish.name)) preferred.driver = wish.preferred_driver;
+    const Result<StoredVolume> made = co_await ensure_with_driver(preferred, owner, task_node);
+    if (made || table_.find(wish.name)) co_return made;
+    base::log_warning("agent",
+                      "volume " + wish.name + " gets the driver local: " + made.error().message);
+  }
+  if (const StoredVolume* stored = table_.find(wish.name);
+      stored && wants_plain && model::is_plain_volume({stored->driver, stored->options}))
+    wish.driver = stored->driver;
+  co_return co_await ensure_with_driver(std::move(wish), std::move(owner), task_node);
+}
+
+asio::awaitable<Result<StoredVolume>> NodeVolumes::ensure_with_driver(VolumeSpec wish,
+                                                                      std::string owner,
+                                                                      model::NodeId task_node) {
   const std::string name = wish.name;
   SKEP_CO_TRY_ASSIGN(Driver * chosen, co_await choose(name, wish.driver));
   const StoredVolume* stored = table_.find(name);
@@ -209,6 +247,7 @@ asio::awaitable<Result<StoredVolume>> NodeVolumes::ensure(VolumeSpec wish, std::
   }
   StoredVolume row{name, chosen->named.name, wish.options, wish.labels, options_.clock()};
   row.owner = std::move(owner);
+  row.mark = wish.mark;
   if (task_node) row.created_for_task_on = task_node.str();
   SKEP_CO_TRY(co_await table_.commit(std::move(row)));
   SKEP_CO_TRY(co_await make(name, *chosen, Attempt::first));
@@ -335,7 +374,8 @@ std::string NodeVolumes::name_of(const std::string& container, const model::Moun
 
 asio::awaitable<Result<PublishedVolume>> NodeVolumes::publish(std::string container,
                                                               model::Mount mount,
-                                                              model::NodeId task_node) {
+                                                              model::NodeId task_node,
+                                                              std::string preferred_driver) {
   SKEP_CO_TRY(co_await admit(container, mount));
   const std::string name = name_of(container, mount);
   const async::NameLocks::Guard lock = co_await table_.lock(name);
@@ -343,16 +383,18 @@ asio::awaitable<Result<PublishedVolume>> NodeVolumes::publish(std::string contai
   if (mount.type == model::MountType::cluster) {
     SKEP_CO_TRY_ASSIGN(row, co_await cluster_.ensure_staged(name, container));
   } else {
+    VolumeSpec wish = wish_of(name, mount);
+    if (!mount.source.empty()) wish.preferred_driver = std::move(preferred_driver);
     const Result<StoredVolume> made = co_await ensure(
-        wish_of(name, mount), mount.source.empty() ? container : std::string(), task_node);
+        std::move(wish), mount.source.empty() ? container : std::string(), task_node);
     if (!made) co_return fail(made.error().within("create " + name));
     row = *made;
+    SKEP_CO_TRY(heed_mark(row, mount));
   }
   SKEP_CO_TRY_ASSIGN(Driver * owner, drivers_.find(row.driver));
-  if (row.holders.insert(container).second) {
-    SKEP_CO_TRY(co_await table_.commit(row));
-    arriving_.emplace(name, container);
-  }
+  const bool is_new_holder = row.holders.insert(container).second;
+  if (row != table_.at(name)) SKEP_CO_TRY(co_await table_.commit(row));
+  if (is_new_holder) arriving_.emplace(name, container);
   drivers::PublishVolume holding = publish_request_of(row, container);
   holding.read_only = mount.read_only;
   const Result<std::string> path = co_await owner->named.driver->publish(std::move(holding));
@@ -527,15 +569,33 @@ void NodeVolumes::publish_event(const StoredVolume& row, std::string action, mod
 
 // --- backups, restores and moves
 
-asio::awaitable<Status> NodeVolumes::relabel(std::string name, model::Labels labels) {
+asio::awaitable<Status> NodeVolumes::edit(std::string name,
+                                          std::function<Status(StoredVolume&)> change) {
   const async::NameLocks::Guard lock = co_await table_.lock(name);
   SKEP_CO_TRY(find(name));
   StoredVolume row = table_.at(name);
-  if (row.labels == labels) co_return Status();
-  row.labels = std::move(labels);
+  SKEP_CO_TRY(change(row));
+  if (row == table_.at(name)) co_return Status();
   SKEP_CO_TRY(co_await table_.commit(std::move(row)));
   co_await table_.to_disk();
   co_return Status();
+}
+
+asio::awaitable<Result<std::pair<VolumeDrivers::Driver*, std::string>>> NodeVolumes::driver_of(
+    std::string name) {
+  SKEP_CO_TRY_ASSIGN(const Volume volume, find(name));
+  const std::string handle = table_.at(name).handle;
+  SKEP_CO_TRY_ASSIGN(Driver * owner, drivers_.find(volume.driver));
+  SKEP_CO_TRY(co_await drivers_.ready(*owner, name));
+  co_return std::pair(owner, handle);
+}
+
+asio::awaitable<Status> NodeVolumes::relabel(std::string name, model::Labels labels) {
+  labels.erase(kStandbyCopyLabel);  // shown() derives it
+  return edit(std::move(name), [labels](StoredVolume& row) {
+    row.labels = labels;
+    return Status();
+  });
 }
 
 asio::awaitable<Status> NodeVolumes::set_label(std::string name, std::string key,

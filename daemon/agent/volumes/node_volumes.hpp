@@ -58,8 +58,10 @@ class NodeVolumes final : public Volumes {
   // `container` must be either the container id of a task that the managers allow to mount it, or
   // the id of a lease that reserves it for a backup, restore or move. Errors name the volume and
   // the driver. `task_node` is the node of the container's task, or empty if it is no task's.
+  // `preferred_driver` is as in VolumeSpec.
   asio::awaitable<Result<PublishedVolume>> publish(std::string container, model::Mount mount,
-                                                   model::NodeId task_node = {});
+                                                   model::NodeId task_node = {},
+                                                   std::string preferred_driver = {});
   // Whether a task has created the volume since this machine became the node `node`, so that it
   // can't hold data from the machine's time as another node.
   bool is_new_on(std::string_view name, model::NodeId node) const;
@@ -84,6 +86,11 @@ class NodeVolumes final : public Volumes {
   // Reserves the volume for `holder`. Until unreserve(), mounting it for anyone else fails as busy.
   void reserve(const std::string& name, const std::string& holder) { reserved_[name] = holder; }
   void unreserve(const std::string& name) { reserved_.erase(name); }
+  // Lets `change` edit the volume's row under its lock, and waits until that is synced to disk.
+  asio::awaitable<Status> edit(std::string name, std::function<Status(StoredVolume&)> change);
+  // Returns the volume's driver, once that is ready, and its handle. Errors: not_found, unavailable.
+  asio::awaitable<Result<std::pair<VolumeDrivers::Driver*, std::string>>> driver_of(
+      std::string name);
   // Replaces a volume's labels, and waits until the change is synced to disk.
   asio::awaitable<Status> relabel(std::string name, model::Labels labels);
   // Like relabel(), but sets one label and keeps the others.
@@ -126,6 +133,8 @@ class NodeVolumes final : public Volumes {
   // is the container to which it belongs. `task_node` is as in publish().
   asio::awaitable<Result<StoredVolume>> ensure(VolumeSpec wish, std::string owner,
                                                model::NodeId task_node);
+  asio::awaitable<Result<StoredVolume>> ensure_with_driver(VolumeSpec wish, std::string owner,
+                                                           model::NodeId task_node);
   asio::awaitable<Status> make(std::string name, Driver& driver, Attempt attempt);
   asio::awaitable<Status> destroy(std::string name, Driver& driver, bool force);
   enum class Leaving : uint8_t { stopped, removed };

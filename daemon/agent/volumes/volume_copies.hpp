@@ -73,9 +73,10 @@ struct VolumeCopy {
 struct CapturedVolume {
   enum class Type : uint8_t { missing, folder, file, special };  // special: a socket or a device
   Type type = Type::missing;
-  uint64_t bytes = 0;      // on its disk
-  bool is_staged = false;  // a staging copy has its files, so the pause needn't last for the upload
-  VolumeSpec settings{};   // empty for a bind
+  uint64_t bytes = 0;  // on its disk
+  bool is_staged =
+      false;  // a staging copy or a snapshot has its files, so the pause needn't last for the upload
+  VolumeSpec settings{};  // empty for a bind
 };
 
 // Reads several volumes as they were at one moment. Call add() for each volume, then take(), then
@@ -100,6 +101,8 @@ class VolumeCapture {
   virtual boost::asio::awaitable<void> end() = 0;
 };
 
+class VolumeSnapshots;
+
 class VolumeCopies {
  public:
   virtual ~VolumeCopies() = default;
@@ -110,6 +113,8 @@ class VolumeCopies {
   virtual boost::asio::awaitable<Status> run(VolumeCopy copy) = 0;
   // Begins a capture, which must not outlive this object.
   virtual std::unique_ptr<VolumeCapture> capture() = 0;
+  // The result lives as long as this object.
+  virtual VolumeSnapshots& snapshots() = 0;
   // Sets or clears the label that marks a volume as the old copy that `volume move` left behind.
   // Errors: not_found; conflict if `spare` is true and the volume is in use.
   virtual boost::asio::awaitable<Status> set_spare(std::string volume, bool spare) = 0;

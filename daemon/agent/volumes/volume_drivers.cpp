@@ -169,6 +169,7 @@ asio::awaitable<Status> VolumeDrivers::restore_first(Driver& driver) {
     if (name == driver.named.name || name == driver.named.other_name) driver.scope = "global";
   }
   if (driver.scope == "global") options_.description_changed();
+  SKEP_CO_TRY_ASSIGN(driver.snapshots, co_await driver.named.driver->snapshot_support());
   SKEP_CO_TRY(co_await read_cluster_support(driver));
   SKEP_CO_TRY(co_await adopt(driver));
   drivers::RestoreSource source = [this, &driver] { return plan(driver); };

@@ -36,6 +36,7 @@ class VolumeDrivers {
     NamedVolumeDriver named;
     std::string scope = "local";
     std::optional<model::ClusterDriver> cluster;
+    drivers::SnapshotSupport snapshots = drivers::SnapshotSupport::none;
     bool refreshing = false;
     bool removed = false;
     bool told = false;                // has listed its volumes once for this agent.db

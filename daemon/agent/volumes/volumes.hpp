@@ -20,7 +20,7 @@
 #include <vector>
 
 #include "core/base/result.hpp"
-#include "core/model/objects.hpp"
+#include "core/model/standby.hpp"
 
 namespace skep::agent {
 
@@ -34,6 +34,7 @@ struct Volume {
   std::string scope;              // "local" or "global"
   std::set<std::string> holders;  // ids of the containers using it
   bool cluster = false;           // the managers own it; list() leaves it out
+  model::VolumeMark mark{};
 };
 
 struct VolumeDetails {
@@ -46,6 +47,9 @@ struct VolumeSpec {
   std::string driver;  // as given by the user; empty: local, or the existing volume's
   std::map<std::string, std::string> options;
   model::Labels labels;
+  // If the spec is of a plain volume, a new one gets this driver, unless that fails on this node.
+  std::string preferred_driver{};
+  model::VolumeMark mark{};  // for a new volume
 };
 
 // Docker's label for anonymous volumes. By default `volume prune` removes only these.
@@ -53,6 +57,8 @@ inline constexpr const char* kAnonymousVolumeLabel = "com.docker.volume.anonymou
 // Set by skep: Marks the old copy of a volume that `skep volume move` leaves on the source node.
 // The label is removed when a container mounts that copy.
 inline constexpr const char* kSpareVolumeLabel = "skep.spare-copy";
+// Set by skep: Marks the standby copy of a volume that is in use on another node. It can't be mounted.
+inline constexpr const char* kStandbyCopyLabel = "skep.standby-copy";
 
 class Volumes {
  public:

@@ -78,6 +78,10 @@ class TunnelReply final : public NodeReply {
     return in_time(read_rest(bytes_max), error_prefix_);
   }
   asio::awaitable<Status> check() override;
+  asio::awaitable<Status> write(std::string bytes) override {
+    co_return co_await tunnel_->write(bytes);
+  }
+  void end_input() override { tunnel_->end_output(); }
 
   // Whether the node has switched from HTTP to raw bytes, as for exec. read() then returns those.
   bool hijacked() const { return status() == 101 || parser_.need_eof(); }

@@ -35,6 +35,10 @@ class NodeReply {
   // byte and 64 KiB, and may end anywhere. There is no timeout. Only one call may be pending.
   // Errors: unavailable, naming the node, if the body is cut short or the node is declared down.
   virtual asio::awaitable<Result<std::optional<std::string>>> read() = 0;
+  // For a node that has hijacked the connection: sends it bytes, and then the end of its input. The
+  // first has no timeout, and fails if the node has stopped reading.
+  virtual asio::awaitable<Status> write(std::string bytes) = 0;
+  virtual void end_input() = 0;
   // Succeeds if the HTTP status is below 400. Otherwise reads the body, and returns an error with
   // the node's name, its message, and the ErrorKind for that status.
   virtual asio::awaitable<Status> check() = 0;

@@ -184,6 +184,9 @@ class FakeCopies final : public agent::VolumeCopies {
  public:
   asio::awaitable<Status> run(agent::VolumeCopy) override { co_return fail(not_here()); }
   std::unique_ptr<agent::VolumeCapture> capture() override { return nullptr; }
+  agent::VolumeSnapshots& snapshots() override {
+    SKEP_ASSERT(false, "no test of the API has snapshots");
+  }
   asio::awaitable<Result<std::string>> why_taken(std::string) override {
     co_return fail(not_here());
   }
