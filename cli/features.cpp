@@ -7,12 +7,13 @@
 #include "features/notify/feature.hpp"
 #include "features/one_off/feature.hpp"
 #include "features/plugins/feature.hpp"
+#include "features/standby/feature.hpp"
 
 namespace skep {
 
 const std::vector<const CliFeature*>& cli_features() {
   static const std::vector<const CliFeature*> all = {
-      &https::kCli, &backup::kCli, &one_off::kCli, &notify::kCli, &plugins::kCli,
+      &https::kCli, &backup::kCli, &one_off::kCli, &notify::kCli, &plugins::kCli, &standby::kCli,
   };
   return all;
 }

@@ -3,6 +3,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <map>
 #include <string_view>
 #include <vector>
 
@@ -19,6 +20,22 @@ struct Deployed {
   bool quiet = false;         // the user wants to see no progress
 };
 
+// For a feature that keeps copies of local volumes on other nodes, and moves the volumes itself. `daemon` is
+// a manager, and nodes are ids. All calls block, and print what they do.
+struct VolumeKeeper {
+  // What `volume ls` says of each copy, by its node and its name.
+  using Remarks = std::map<std::pair<std::string, std::string>, std::string>;
+  Result<Remarks> (*remarks)(const cli::Daemon& daemon);
+  // Does a `volume move`. Returns false if the volume isn't one of its own.
+  Result<bool> (*move)(const cli::Daemon& daemon, const std::string& volume,
+                       const std::string& from, const std::string& to);
+  // The node's volumes of which nothing is lost after vacate(). Fails if the node has the last copy of one.
+  Result<std::vector<std::string>> (*covers)(const cli::Daemon& daemon, const std::string& node);
+  // Moves its volumes off the node. For a reboot, only those for which that is quick.
+  enum class Absence : uint8_t { reboot, for_good };
+  Status (*vacate)(const cli::Daemon& daemon, const std::string& node, Absence absence);
+};
+
 struct CliFeature {
   // Registers its commands. `daemon` outlives them.
   void (*add_commands)(cli::Command root, const cli::Daemon& daemon) = nullptr;
@@ -33,9 +50,18 @@ struct CliFeature {
   std::string_view ports_label{};
   // Prints what the user should know after a deploy. An error makes the deploy fail, without a rollback.
   Status (*after_deploy)(const cli::Daemon& daemon, const Deployed& deployed) = nullptr;
+  const VolumeKeeper* volume_keeper = nullptr;
 };
 
 // The features of this program: see features.cpp.
 const std::vector<const CliFeature*>& cli_features();
+// Those of them that are set.
+inline std::vector<const VolumeKeeper*> volume_keepers() {
+  std::vector<const VolumeKeeper*> all;
+  for (const CliFeature* feature : cli_features()) {
+    if (feature->volume_keeper) all.push_back(feature->volume_keeper);
+  }
+  return all;
+}
 
 }  // namespace skep

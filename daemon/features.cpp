@@ -7,12 +7,14 @@
 #include "features/notify/feature.hpp"
 #include "features/one_off/feature.hpp"
 #include "features/plugins/feature.hpp"
+#include "features/standby/feature.hpp"
 
 namespace skep {
 
 const std::vector<const DaemonFeature*>& daemon_features() {
   static const std::vector<const DaemonFeature*> all = {
-      &https::kDaemon, &backup::kDaemon, &one_off::kDaemon, &notify::kDaemon, &plugins::kDaemon,
+      &https::kDaemon,  &backup::kDaemon,  &one_off::kDaemon,
+      &notify::kDaemon, &plugins::kDaemon, &standby::kDaemon,
   };
   return all;
 }

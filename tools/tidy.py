@@ -91,6 +91,7 @@ HEAVY_ALLOWED = {
     "sdk/include/skep/cpp/driver.hpp": "header-only for authors; in skepd only drivers/client.cpp includes it",
     "lib/conformance/outcome.hpp": "only cases include it, and they need JSON; other code uses kit.hpp",
     "daemon/api/docker_json/field_table.hpp": "templates over JSON, used inside that folder only",
+    "features/standby/daemon/wire.hpp": "the messages between that feature's two adapters",
     "features/backup/json.hpp": "templates over JSON, used by that feature's adapters only",
 }
 

@@ -148,7 +148,8 @@ VolumeSite::Kind volume_kind(const Json& volume) {
                         is_global ? model::Storage::shared : model::Storage::local) !=
       model::Storage::local)
     return shared;
-  return value_at(volume, "/Labels").contains("skep.spare-copy") ? spare : local;
+  const Json& labels = value_at(volume, "/Labels");
+  return labels.contains("skep.spare-copy") || labels.contains("skep.standby-copy") ? spare : local;
 }
 
 std::string VolumeSite::path(const std::string& action) const {

@@ -22,7 +22,7 @@ namespace skep::cli {
 struct VolumeSite {
   enum class Kind : uint8_t {
     missing,
-    spare,  // a copy that a move has left behind
+    spare,  // a copy that a move has left behind, or a standby copy
     local,
     shared,   // other nodes reach the same data, or it is a tmpfs
     cluster,  // requests go to the manager until a volume lease has chosen a node

@@ -19,11 +19,13 @@
 #include "cli/client/volume_data.hpp"
 #include "cli/clock.hpp"
 #include "cli/commands/commands.hpp"
+#include "cli/features.hpp"
 #include "cli/output/new_file.hpp"
 #include "cli/output/terminal.hpp"
 #include "cli/values.hpp"
 #include "core/base/printable.hpp"
 #include "core/base/text.hpp"
+#include "core/rules/mounts.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::cli {
@@ -168,7 +170,8 @@ Status confirm_settings(const Daemon& daemon, VolumeSite& from, const VolumeSite
                      options.is_object() ? nlohmann::json(options) : nlohmann::json::object());
   };
   const auto reported = driver_in(parse_json<Json>(from.settings));
-  if (reported.first == "local" && reported.second.size() == reported.second.count("size"))
+  if (model::is_plain_volume({reported.first}) &&
+      reported.second.size() == reported.second.count("size"))
     return {};
   SKEP_TRY_ASSIGN(const Json records, daemon.get("/skep/v1/volume-records?node=" + from.node +
                                                  "&name=" + url_escape(from.name)));
@@ -310,6 +313,10 @@ Result<int> move_volume(const Daemon& daemon, const CopyOptions& options,
   if (from.node == to.node) {
     std::printf("Volume %s is already on %s.\n", to.name.c_str(), to.hostname.c_str());
     return 0;
+  }
+  for (const VolumeKeeper* keeper : volume_keepers()) {
+    SKEP_TRY_ASSIGN(const bool has_moved, keeper->move(daemon, from.name, from.node, to.node));
+    if (has_moved) return 0;
   }
   SKEP_TRY_ASSIGN(const VolumeLease::Wish wish, wish_to_move(daemon, "from=" + from.node, to));
   SKEP_TRY_ASSIGN(const std::vector<MovingVolume> volumes, check_move(daemon, wish, to));

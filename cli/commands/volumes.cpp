@@ -13,6 +13,7 @@
 #include "cli/commands/commands.hpp"
 #include "cli/commands/option_table.hpp"
 #include "cli/commands/spec_lists.hpp"
+#include "cli/features.hpp"
 #include "cli/output/listing.hpp"
 #include "cli/output/terminal.hpp"
 #include "cli/values.hpp"
@@ -268,7 +269,9 @@ Result<std::map<std::string, std::set<std::string>>> volume_users(const Daemon& 
 
 // Lists one node's volumes, with their sizes ("N/A" if unknown) and their containers. Any thread.
 Result<std::vector<Json>> node_volume_rows(const Daemon& manager, const Json& node,
-                                           const Json& volume_nodes, const std::string& filters) {
+                                           const Json& volume_nodes,
+                                           const VolumeKeeper::Remarks& remarks,
+                                           const std::string& filters) {
   const Daemon daemon = manager.on_node(text_at(node, "/ID"));
   SKEP_TRY_ASSIGN(std::vector<Json> rows, volume_rows(daemon, filters));
   std::erase_if(rows, &is_cluster_row);
@@ -303,6 +306,9 @@ Result<std::vector<Json>> node_volume_rows(const Daemon& manager, const Json& no
     row["Node"] = hostname;
     const bool is_spare = text_at(row, "/Labels").find("skep.spare-copy=") != std::string::npos;
     row["Users"] = is_spare && names.empty() ? "(spare copy)" : names;
+    if (const auto remark = remarks.find({text_at(node, "/ID"), name});
+        remark != remarks.end() && names.empty())
+      row["Users"] = "(" + remark->second + ")";
     if (sizes.contains(name)) row["Size"] = sizes.at(name);
     for (Json& text : row) text = model::printable(text.get<std::string>());  // a worker may lie
   }
@@ -323,11 +329,16 @@ Result<std::vector<Json>> all_volume_rows(const Daemon& daemon, const std::strin
   std::erase_if(nodes, [](const Json& node) { return flag_at(node, "/Status/Left"); });
   SKEP_TRY_ASSIGN(std::vector<Json> rows, cluster_volume_rows(daemon, filters));
   SKEP_TRY_ASSIGN(const Json volume_nodes, daemon.get("/skep/v1/volume-nodes"));
+  VolumeKeeper::Remarks remarks;
+  for (const VolumeKeeper* keeper : volume_keepers()) {
+    SKEP_TRY_ASSIGN(VolumeKeeper::Remarks more, keeper->remarks(daemon));
+    remarks.merge(more);
+  }
   for (size_t next = 0; next < nodes.size();) {
     std::vector<std::future<Result<std::vector<Json>>>> batch;
     while (batch.size() < daemon.requests_at_once() && next < nodes.size())
       batch.push_back(std::async(std::launch::async, &node_volume_rows, daemon, nodes[next++],
-                                 std::cref(volume_nodes), filters));
+                                 std::cref(volume_nodes), std::cref(remarks), filters));
     for (auto& answer : batch) {
       const Result<std::vector<Json>> more = answer.get();
       if (more) rows.insert(rows.end(), more->begin(), more->end());

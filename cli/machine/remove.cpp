@@ -6,6 +6,7 @@
 
 #include "cli/client/contexts.hpp"
 #include "cli/commands/stored_images.hpp"
+#include "cli/features.hpp"
 #include "cli/machine/cluster_lock.hpp"
 #include "cli/machine/commands.hpp"
 #include "cli/machine/known_machines.hpp"
@@ -30,7 +31,11 @@ Status check_volumes(const Daemon& manager, const Node& node, const Options& opt
                                              "): bring it back, or pass --abandon-volumes");
   }
   SKEP_TRY_ASSIGN(const Json records, manager.get("/skep/v1/volume-records?node=" + node.id));
-  const Strings names = volumes_at_stake(records, *volumes);
+  Strings names = volumes_at_stake(records, *volumes);
+  for (const VolumeKeeper* keeper : volume_keepers()) {
+    SKEP_TRY_ASSIGN(const Strings covered, keeper->covers(manager, node.id));
+    for (const std::string& name : covered) std::erase(names, name);
+  }
   if (names.empty()) return {};
   return fail(ErrorKind::precondition, "it has local volumes or writable bind mounts (" +
                                            short_list(names) +
@@ -160,6 +165,13 @@ struct Removal {
   Status remove(Machine& machine, const Node& node, ClusterLock& lock) const {
     SKEP_TRY(machine.expect([&] { return lock.renew(); }));
     SKEP_TRY_ASSIGN(const Health before, read_health(manager));
+    for (const VolumeKeeper* keeper : volume_keepers()) {
+      const Status moved = keeper->vacate(manager, node.id, VolumeKeeper::Absence::for_good);
+      if (!moved && !abandon_volumes)
+        return fail(moved.error().kind,
+                    moved.error().message + "; or leave the data behind with --abandon-volumes");
+      if (!moved) say("WARNING: " + moved.error().message, stderr);
+    }
     SKEP_TRY(drain(manager, machine, node));
     if (node.id == last_node) {
       lock.release();  // while there still is a manager
@@ -204,6 +216,7 @@ struct Removal {
   Context context;
   std::string last_node;  // its id, if the whole cluster ends
   bool force = false;
+  bool abandon_volumes = false;
 };
 
 }  // namespace
@@ -211,7 +224,9 @@ struct Removal {
 Status remove_machines(const Daemon& selected, const Options& options, const Strings& names) {
   SKEP_TRY_ASSIGN(Nodes nodes, select_nodes(selected, names));
   SKEP_TRY_ASSIGN(Nodes all, select_nodes(selected, {}));
-  Removal removal{.last_node = last_node_of(all, nodes), .force = options.force};
+  Removal removal{.last_node = last_node_of(all, nodes),
+                  .force = options.force,
+                  .abandon_volumes = options.abandon_volumes};
   const bool ends_cluster = !removal.last_node.empty();
   if (ends_cluster && !options.force) {
     return fail(ErrorKind::precondition,

@@ -7,6 +7,7 @@
 
 #include "cli/clock.hpp"
 #include "cli/commands/swarm_lock.hpp"
+#include "cli/features.hpp"
 #include "cli/machine/cluster_lock.hpp"
 #include "cli/machine/commands.hpp"
 #include "cli/output/terminal.hpp"
@@ -30,8 +31,9 @@ struct Restart {
   std::function<Status()> prepare;  // if set, it runs once, before the first restart
   std::function<Status(Machine&)> run;
   bool may_pause_cluster = false;  // if it has so few managers that this can't be avoided
-  bool awaits_jobs = false;        // of the node, because the restart would end them
-  std::string advice;              // after a failure; the nodes that weren't restarted follow it
+  bool stops_tasks = false;
+  bool awaits_jobs = false;  // of the node, because the restart would end them
+  std::string advice;        // after a failure; the nodes that weren't restarted follow it
 };
 
 // Upgrades or reboots nodes one after the other. The constructor's arguments must outlive this
@@ -59,6 +61,7 @@ class Rolling {
       Status status = await_turn(machines[i], nodes[i]);
       if (status && !std::exchange(has_begun_, true) && restart_.prepare)
         SKEP_TRY(restart_.prepare());
+      if (status && restart_.stops_tasks) status = vacate(nodes[i]);
       if (status) status = machines[i].expect([&] { return lock_.renew(); });
       if (status) {
         pending[i].clear();
@@ -134,6 +137,12 @@ class Rolling {
       const Node* current = find_node(nodes, node.id);
       return current && !current->is_ready ? Status() : may_go_on();
     });
+  }
+
+  Status vacate(const Node& node) const {
+    for (const VolumeKeeper* keeper : volume_keepers())
+      SKEP_TRY(keeper->vacate(manager_, node.id, VolumeKeeper::Absence::reboot));
+    return {};
   }
 
   Status is_back(Machine& machine, const Node& node) const {
@@ -295,6 +304,7 @@ Status reboot_machines(const Daemon& selected, const Options& options, const Str
       .is_needed = is_needed,
       .run = &reboot,
       .may_pause_cluster = options.force,
+      .stops_tasks = true,
       .awaits_jobs = !options.force,
       .advice = "The reboots have stopped. To go on, name the nodes that remain."};
   ClusterLock lock(selected);

@@ -43,6 +43,10 @@ struct Request {
   // Request headers that only the web UI's listener uses. Empty if absent.
   std::string host, origin, bearer_token, websocket_key;
 
+  // The asker for a manager's recurring work on the nodes, which the audit log leaves out.
+  static Request routine() { return {.principal = {"skep's routine", model::Role::admin}}; }
+  bool is_routine() const { return forwarded && principal.name == routine().principal.name; }
+
   // The first value of the query parameter `name`, or "".
   std::string_view query_value(std::string_view name) const;
   std::vector<std::string> query_values(std::string_view name) const;

@@ -379,7 +379,8 @@ asio::awaitable<Response> run_handler(const Route& route, Context& context, cons
   Response response = co_await response_of(route, scoped ? *scoped : context, request, exchange);
   const Status recorded = co_await record_request(route, context, request, response);
   if (!recorded) response = error_response(recorded.error());
-  if (route.method == "GET" || (route.needs.role == Role::read && response.audited.empty()))
+  if (route.method == "GET" || request.is_routine() ||
+      (route.needs.role == Role::read && response.audited.empty()))
     co_return response;
   audit(request, audit_text(request, response));
   // Don't publish an audit event for a forwarded request, because the manager that forwarded it

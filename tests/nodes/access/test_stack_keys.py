@@ -35,7 +35,7 @@ GET:/skep/v1/placement-groups POST:/skep/v1/services/{id}/promote POST:/skep/v1/
 POST:/skep/v1/services/{id}/run POST:/skep/v1/stacks/{name}/deploy POST:/skep/v1/stacks/{name}/rollback
 POST:/skep/v1/stacks/{name}/stop POST:/skep/v1/stacks/{name}/start GET:/skep/v1/stacks/{name}/history
 DELETE:/skep/v1/stacks/{name}/volumes POST:/skep/v1/compose GET:/skep/v1/volume-records GET:/skep/v1/https
-POST:/skep/v1/services/{id}/one-off
+POST:/skep/v1/services/{id}/one-off GET:/skep/v1/standbys
 """.split()
 CLOSED = """
 GET:/skep/v1/proof POST:/swarm/init POST:/swarm/join POST:/swarm/leave GET:/swarm POST:/swarm/update GET:/swarm/unlockkey
@@ -64,6 +64,7 @@ POST:/skep/v1/https/certificates/{name}/renew GET:/skep/v1/backups DELETE:/skep/
 POST:/skep/v1/backups/jobs GET:/skep/v1/backups/plan POST:/skep/v1/backups/merge GET:/skep/v1/backups/restores
 POST:/skep/v1/backups/restores POST:/skep/v1/backups/capture GET:/skep/v1/backups/room GET:/skep/v1/notifications PUT:/skep/v1/notifications
 POST:/skep/v1/notifications POST:/skep/v1/notifications/{name}/test DELETE:/skep/v1/notifications/{name}
+POST:/skep/v1/standbys/{id}/move POST:/skep/v1/standbys/{id}/promote POST:/skep/v1/volumes/{name}/convert POST:/skep/v1/standby-node/{action}
 GET:/containers/{id}/attach/ws GET:/containers/{id}/changes GET:/containers/{id}/export POST:/containers/{id}/checkpoints
 GET:/containers/{id}/checkpoints POST:/build POST:/build/cancel POST:/commit POST:/session POST:/grpc GET:/images/search
 GET:/images/{name...}/history GET:/plugins/privileges POST:/plugins/{name...} DELETE:/plugins/{name...}

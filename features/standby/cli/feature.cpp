@@ -1,0 +1,307 @@
+// `skep standby`, and its part in `volume ls`, `volume move` and `skep machine`.
+//
+// The leader does a switch, and this only waits for it. So a switch goes on if the command is interrupted.
+// SPDX-License-Identifier: Apache-2.0
+#include "features/standby/feature.hpp"
+
+#include <fmt/core.h>
+
+#include <nlohmann/json.hpp>
+
+#include "cli/client/volume_data.hpp"
+#include "cli/features.hpp"
+#include "cli/output/listing.hpp"
+#include "cli/output/terminal.hpp"
+#include "cli/values.hpp"
+#include "core/base/printable.hpp"
+#include "core/base/time_text.hpp"
+#include "core/base/units.hpp"
+
+namespace skep::standby {
+namespace {
+
+using cli::array_at, cli::Command, cli::Daemon, cli::Json, cli::Strings, cli::text_at;
+
+const std::string kPath = "/skep/v1/standbys";
+constexpr std::chrono::milliseconds kPollPeriod{200};
+constexpr int kFailedPollsMax = 150;  // enough for the election of a leader
+
+std::string seconds_at(const Json& set, const char* path) {
+  return model::format_duration(
+      std::chrono::ceil<std::chrono::seconds>(model::Nanoseconds(cli::integer_at(set, path))));
+}
+
+Strings texts_at(const Json& set, const char* path) {
+  Strings all;
+  for (const Json& one : array_at(set, path)) all.push_back(text_at(one, ""));
+  return all;
+}
+
+bool has(const Json& set, const char* path, const std::string& text) {
+  return std::ranges::count(texts_at(set, path), text) > 0;
+}
+bool has_copy(const Json& set) {
+  return !text_at(set, "/Copy/Node").empty();
+}
+std::string path_of(const Json& set, const std::string& action) {
+  return kPath + "/" + cli::url_escape(text_at(set, "/ID")) + "/" + action;
+}
+
+// Finds a set by the name of its replica, service or volume. If several fit, prefers those in one of `states`.
+Result<Json> find_set(const Daemon& daemon, const std::string& name, std::string_view states = "") {
+  SKEP_TRY_ASSIGN(const Json all, daemon.get(kPath));
+  std::vector<Json> found, preferred;
+  Strings names;
+  for (const Json& set : all) {
+    if (text_at(set, "/ID") != name && text_at(set, "/Name") != name &&
+        !has(set, "/Services", name) && !has(set, "/Volumes", name))
+      continue;
+    found.push_back(set);
+    names.push_back(text_at(set, "/Name"));
+    if (model::is_among(text_at(set, "/State"), states)) preferred.push_back(set);
+  }
+  if (preferred.size() == 1 || found.size() == 1)
+    return (preferred.empty() ? found : preferred).front();
+  if (found.empty())
+    return fail(ErrorKind::not_found, name + " has no standby; see `skep standby ls`");
+  return fail(ErrorKind::invalid, name + " stands for several replicas; name one of " +
+                                      cli::ellipsis(model::join(names, ", "), 200));
+}
+
+// Polls the set until `is_over`, and returns it.
+Result<Json> wait_for(const Daemon& daemon, const Json& set,
+                      const std::function<bool(const Json&)>& is_over) {
+  for (int failures = 0;; std::this_thread::sleep_for(kPollPeriod)) {
+    Result<Json> seen = find_set(daemon, text_at(set, "/ID"));
+    failures = seen ? 0 : failures + 1;
+    if (seen ? is_over(*seen)
+             : seen.error().kind == ErrorKind::not_found || failures == kFailedPollsMax)
+      return seen;
+  }
+}
+
+// An empty `to` lets the managers choose.
+Status switch_over(const Daemon& daemon, const Json& set, const std::string& to) {
+  const std::string name = text_at(set, "/Name"), from = text_at(set, "/Hostname");
+  const Result<Json> begun = daemon.post(path_of(set, "move?to=" + cli::url_escape(to)));
+  if (!begun) return fail(begun.error().within(name + " stays on " + from));
+  const std::string target = text_at(*begun, "/To");
+  if (target != text_at(set, "/Node") && target != text_at(set, "/Copy/Node"))
+    cli::say("Copying all data of " + name + " first. It runs meanwhile.");
+  const auto has_ended = [&](const Json& now) {
+    return text_at(now, "/MoveTo") != target || cli::flag_at(now, "/IsStuck");
+  };
+  SKEP_TRY_ASSIGN(const Json after, wait_for(daemon, set, has_ended));
+  if (text_at(after, "/Node") == target) {
+    cli::say(name + (target == text_at(set, "/Node") ? " stays on " : " has switched to ") +
+             text_at(after, "/Hostname") +
+             (has_copy(after) ? ", and its standby copy is on " + text_at(after, "/Copy/Hostname")
+                              : "") +
+             ".");
+    return {};
+  }
+  if (cli::flag_at(after, "/IsStuck"))
+    SKEP_TRY(daemon.post(path_of(set, "move?to=" + text_at(after, "/Node"))));
+  const std::string why =
+      text_at(after, text_at(after, "/Failure").empty() ? "/Problem" : "/Failure");
+  return fail(ErrorKind::conflict,
+              name + " stays on " + from + ": " +
+                  (why.empty() ? "the switch was called off" : model::printable(why)));
+}
+
+Result<int> promote(const Daemon& daemon, const std::string& argument, bool force) {
+  SKEP_TRY_ASSIGN(const Json set, find_set(daemon, argument, "down replaced"));
+  const std::string name = text_at(set, "/Name"), from = text_at(set, "/Hostname"),
+                    to = text_at(set, "/Copy/Hostname");
+  const bool can_promote = cli::flag_at(set, "/CanPromote");
+  if (can_promote) {
+    const std::string warning = model::printable(fmt::format(
+        "WARNING: {0} will start on {2}, from its copy of {3}. What it wrote after that will be "
+        "missing: the last {4} before {1} failed. "
+        "If {1} is only cut off, {0} may still run there until it returns. The data on {1} is kept "
+        "as a spare volume.",
+        name, from, to, text_at(set, "/Copy/TakenAt").substr(0, 19).replace(10, 1, " ") + " UTC",
+        seconds_at(set, "/Copy/Age")));
+    if (force) cli::say(warning);
+    if (!force && !cli::confirmed(warning.c_str()))
+      return fail(ErrorKind::cancelled, "nothing was promoted; to skip the question, pass --force");
+  }
+  // Without a node, the manager only says why it can't be done.
+  SKEP_TRY(daemon.post_without_timeout(
+      path_of(set, "promote?to=" + (can_promote ? text_at(set, "/Copy/Node") : ""))));
+  cli::say(name + " is starting on " + to + ". A new standby copy follows; see `skep standby ls`.");
+  return 0;
+}
+
+Result<int> convert(const Daemon& daemon, const std::string& argument) {
+  SKEP_TRY_ASSIGN(Json set, find_set(daemon, argument, "unconverted"));
+  const std::string name = text_at(set, "/Name"), node = text_at(set, "/Node");
+  cli::VolumeLease::Wish wish{.node = node, .purpose = "a conversion", .stops_users = true};
+  const auto path = [](const std::string& volume) {
+    return "/skep/v1/volumes/" + cli::url_escape(volume) + "/convert";
+  };
+  for (const std::string& volume : texts_at(set, "/Unchecked")) {
+    SKEP_TRY_ASSIGN(const Json shown,
+                    daemon.on_node(node).get("/volumes/" + cli::url_escape(volume)));
+    if (text_at(shown, "/Driver") == "volume-btrfs") continue;
+    SKEP_TRY(daemon.on_node(node).post_without_timeout(path(volume) + "?check=1"));
+    wish.volumes.push_back(volume);
+  }
+  if (wish.volumes.empty()) {
+    cli::say(name + " needs no conversion.");
+    return 0;
+  }
+  cli::say("Stopping " + name + " while its files are copied.");
+  SKEP_TRY_ASSIGN(const cli::VolumeLease lease, cli::VolumeLease::take(daemon, wish));
+  SKEP_TRY(lease.wait());
+  for (const std::string& volume : wish.volumes)
+    SKEP_TRY(daemon.on_node(node).post_without_timeout(path(volume)));
+  SKEP_TRY(lease.end());
+  SKEP_TRY(daemon.post(path_of(set, "move?to=" + node)));
+  cli::say("Converted " + model::join(wish.volumes, ", ") + ". " + name +
+           " is starting again, and its first standby copy follows.");
+  return 0;
+}
+
+Result<int> list(const Daemon& daemon, const cli::ListingOptions& options) {
+  SKEP_TRY_ASSIGN(const Json all, daemon.get(kPath));
+  std::vector<Json> rows;
+  for (const Json& set : all) {
+    rows.push_back({{"ID", text_at(set, "/Name")},
+                    {"Name", text_at(set, "/Name")},
+                    {"Volumes", model::join(texts_at(set, "/Volumes"), ",")},
+                    {"Node", text_at(set, "/Hostname")},
+                    {"Standby", text_at(set, "/Copy/Hostname")},
+                    {"Age", has_copy(set) ? seconds_at(set, "/Copy/Age") : ""},
+                    {"Period", seconds_at(set, "/Period")},
+                    {"State", text_at(set, "/State")},
+                    {"Problem", model::printable(text_at(set, "/Problem"))}});
+  }
+  SKEP_TRY(cli::print_listing({{"NAME", "Name"},
+                               {"VOLUMES", "Volumes"},
+                               {"NODE", "Node"},
+                               {"STANDBY", "Standby"},
+                               {"AGE", "Age"},
+                               {"PERIOD", "Period"},
+                               {"STATE", "State"}},
+                              rows, options));
+  std::fflush(stdout);
+  for (const Json& row : rows) {
+    if (!options.quiet && !options.format && !text_at(row, "/Problem").empty())
+      cli::say(text_at(row, "/Problem"), stderr);
+  }
+  return 0;
+}
+
+void add_standby_commands(Command root, const Daemon& daemon) {
+  const Command group = root.group("standby", "Keep a service's data on a second node");
+  const Command ls =
+      group.command("ls", "List the standby copies, and how far they are behind").alias("list");
+  cli::ListingOptions& listing = ls.own<cli::ListingOptions>();
+  ls.flag("-q,--quiet", listing.quiet, "Only display names");
+  ls.list_format(listing.format);
+  ls.run([&](const Strings&) { return list(daemon, listing); });
+
+  group
+      .command("convert", "Prepare a volume with data for a standby; stops its service meanwhile",
+               "REPLICA")
+      .run([&](const Strings& names) { return convert(daemon, names[0]); });
+  group
+      .command("switch", "Move a replica to its standby or to NODE, and lose nothing",
+               "REPLICA [NODE]")
+      .run([&](const Strings& words) -> Result<int> {
+        SKEP_TRY_ASSIGN(const Json set, find_set(daemon, words[0]));
+        SKEP_TRY(switch_over(daemon, set, words.size() > 1 ? words[1] : ""));
+        return 0;
+      });
+  const Command take_over =
+      group.command("promote", "After a crash, start a replica from its standby copy", "REPLICA");
+  bool& force = take_over.own<bool>();
+  take_over.flag("-f,--force", force, "Do not prompt for confirmation");
+  take_over.run([&](const Strings& names) { return promote(daemon, names[0], force); });
+}
+
+// --- for other commands
+
+Result<VolumeKeeper::Remarks> remarks(const Daemon& daemon) {
+  SKEP_TRY_ASSIGN(const Json all, daemon.get(kPath));
+  VolumeKeeper::Remarks texts;
+  for (const Json& set : all) {
+    for (const std::string& volume : texts_at(set, "/Volumes")) {
+      for (const std::string& node : texts_at(set, "/Others"))
+        texts[{node, volume}] = "incomplete standby copy";
+      if (has_copy(set))
+        texts[{text_at(set, "/Copy/Node"), volume}] =
+            "standby copy, " + seconds_at(set, "/Copy/Age") + " behind";
+    }
+  }
+  return texts;
+}
+
+bool can_switch(const Json& set) {
+  return array_at(set, "/Unchecked").empty();
+}
+
+Result<bool> move(const Daemon& daemon, const std::string& volume, const std::string& from,
+                  const std::string& to) {
+  SKEP_TRY_ASSIGN(const Json all, daemon.get(kPath));
+  for (const Json& set : all) {
+    if (text_at(set, "/Node") == from && has(set, "/Volumes", volume) && can_switch(set))
+      return switch_over(daemon, set, to).map([] { return true; });
+  }
+  return false;
+}
+
+Result<Strings> covers(const Daemon& daemon, const std::string& node) {
+  SKEP_TRY_ASSIGN(const Json all, daemon.get(kPath));
+  Strings names;
+  for (const Json& set : all) {
+    const bool is_standby = text_at(set, "/Copy/Node") == node;
+    if (is_standby && model::is_among(text_at(set, "/State"), "down replaced"))
+      return fail(ErrorKind::precondition,
+                  "it may have the last copy of " + text_at(set, "/Name") +
+                      ": see `skep standby ls`, or pass --abandon-volumes");
+    if (is_standby || has(set, "/Others", node) ||
+        (text_at(set, "/Node") == node && can_switch(set)))
+      std::ranges::copy(texts_at(set, "/Volumes"), std::back_inserter(names));
+  }
+  return names;
+}
+
+Status vacate(const Daemon& daemon, const std::string& node, VolumeKeeper::Absence absence) {
+  SKEP_TRY_ASSIGN(const Json all, daemon.get(kPath));
+  for (const Json& set : all) {
+    if (text_at(set, "/Node") != node || !can_switch(set)) continue;
+    if (absence == VolumeKeeper::Absence::for_good) {
+      SKEP_TRY(switch_over(daemon, set, ""));
+      continue;
+    }
+    // The standby may just have had its own reboot, and be a little behind.
+    const Status moved =
+        has_copy(set) ? switch_over(daemon, set, text_at(set, "/Copy/Node"))
+                      : fail(ErrorKind::conflict, text_at(set, "/Name") + " has no standby copy");
+    if (!moved)
+      cli::say("WARNING: " + moved.error().message + "; it will be down during the reboot", stderr);
+  }
+  return {};
+}
+
+constexpr VolumeKeeper kKeeper = {&remarks, &move, &covers, &vacate};
+
+constexpr char kExamples[] = R"text(
+# See where the standby copies are, and how old
+skep standby ls
+# A service had data before it got the label skep.standby=1m
+skep standby convert shop_db
+# Take the database to its standby's node
+skep standby switch shop_db
+# Its node has crashed: go on from the copy
+skep standby promote shop_db
+)text";
+
+}  // namespace
+
+constinit const CliFeature kCli = {
+    .add_commands = &add_standby_commands, .examples = kExamples, .volume_keeper = &kKeeper};
+
+}  // namespace skep::standby

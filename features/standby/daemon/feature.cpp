@@ -1,0 +1,204 @@
+// What standbys add to skepd: the leader's jobs, the requests of wire.hpp, metrics, and these routes below
+// /skep/v1.
+//
+//   GET  /standbys                      [{"ID", "Name", "Volumes", "Services", "Node", "Hostname", "Period",
+//                                       "State", "Problem", "Failure", "CanPromote", "MoveTo", "IsStuck",
+//                                       "Unchecked", "Copy", "Others"}]
+//   POST /standbys/ID/move?to=          begins a switch, and answers {"To"}; the set's own node calls it off
+//   POST /standbys/ID/promote?to=       returns when the copy on that node is the live volume
+//   POST /volumes/NAME/convert?check=   on the volume's node: gives it the driver that has snapshots
+//
+// "Copy" is null or {"Node", "Hostname", "TakenAt", "Age"}. "Others" are the nodes that have or may have a
+// copy besides. "Unchecked" are the volumes that may need a conversion. "IsStuck" says that "MoveTo" can't
+// take the set now. Nodes are ids, and durations nanoseconds.
+// SPDX-License-Identifier: Apache-2.0
+#include "features/standby/feature.hpp"
+
+#include "core/base/time_text.hpp"
+#include "daemon/agent/volumes/volume_snapshots.hpp"
+#include "daemon/api/handler/json_text.hpp"
+#include "daemon/api/handler/lookup.hpp"
+#include "daemon/api/metrics/exposition.hpp"
+#include "daemon/features.hpp"
+#include "features/standby/daemon/leader.hpp"
+#include "features/standby/daemon/wire.hpp"
+#include "features/standby/rules/requests.hpp"
+#include "features/standby/rules/standing.hpp"
+
+namespace skep::standby {
+namespace {
+
+namespace asio = boost::asio;
+using api::Answer, api::Context, api::Exchange, api::Fresh, api::Request, api::Response, api::Role;
+
+constexpr int kPromotionTriesMax = 5;
+
+nlohmann::json describe(const store::View& view, const Set& set, model::WallTime now) {
+  const model::Standby& row = set.latest();
+  const Standing standing = standing_of(view, set, now);
+  nlohmann::json json = {
+      {"ID", set.rows.front()->id.str()},
+      {"Name", row.set},
+      {"Volumes", set.names()},
+      {"Services", row.services},
+      {"Node", row.node.str()},
+      {"Hostname", row.hostname},
+      {"Period", row.period.count()},
+      {"State", kStateNames[static_cast<size_t>(standing.state)]},
+      {"Problem", standing.problem ? standing.problem->what + ": " + standing.problem->why : ""},
+      {"MoveTo", row.move_to ? row.move_to.str() : ""},
+      {"Failure", row.failure.text},
+      {"CanPromote", promotion(view, set, now).has_value()},
+      {"IsStuck", row.move_to && !check_move(view, set, row.move_to)},
+      {"Unchecked", nlohmann::json::array()},
+      {"Copy", nullptr},
+      {"Others", nlohmann::json::array()}};
+  for (const auto& one : set.rows) {
+    if (!one->driver) json["Unchecked"].push_back(one->name);
+  }
+  for (const model::StandbyCopy& copy : set.copies()) {
+    if (copy != standing.copy) {
+      json["Others"].push_back(copy.node.str());
+      continue;
+    }
+    json["Copy"] = {{"Node", copy.node.str()},
+                    {"Hostname", copy.hostname},
+                    {"TakenAt", model::time_text(copy.taken_at)},
+                    {"Age", standing.age.count()}};
+  }
+  return json;
+}
+
+Answer list_sets(Context& context, const Request&, Exchange&) {
+  api::LargeRead read = co_await api::LargeRead::begin(context);
+  SKEP_CO_TRY_ASSIGN(const store::View* visible, read.store());
+  std::string text;
+  const auto list = [&, is_scoped = context.scope != nullptr, now = context.options.now()] {
+    nlohmann::json all = nlohmann::json::array();
+    for (const Set& set : sets_in(read.whole_store())) {
+      const auto sees_row = [&](const auto& row) { return !row->retired && visible->get(row->id); };
+      const auto hides = [&](const std::string& name) {
+        return read.whole_store().service_by_name(name) && !visible->service_by_name(name);
+      };
+      if (!std::ranges::all_of(set.rows, sees_row) ||
+          std::ranges::any_of(set.latest().services, hides))
+        continue;
+      all.push_back(describe(read.whole_store(), set, now));
+      if (is_scoped)
+        all.back()["Problem"] = all.back()["Failure"] = "";  // they may name other stacks' objects
+    }
+    text = api::json_text(all);
+    return Status();
+  };
+  SKEP_CO_TRY(co_await read.run(list));
+  co_return Response::json(std::move(text));
+}
+
+Result<Set> named_set(const store::View& view, const Request& request) {
+  const auto id = model::StandbyId::parse(request.parameter("id"));
+  const store::Row<model::Standby> row = id ? view.get(*id) : nullptr;
+  if (row && !row->retired) return set_of(view, row);
+  return fail(ErrorKind::not_found, "no such standby; see `skep standby ls`");
+}
+
+Answer move(Context& context, const Request& request, Exchange&) {
+  api::LargeRead read = co_await api::LargeRead::begin(context);
+  SKEP_CO_TRY_ASSIGN(const store::View* view, read.store());
+  model::StandbyChange wish;
+  const auto plan = [&]() -> Status {
+    SKEP_TRY_ASSIGN(const Set set, named_set(*view, request));
+    const std::string_view to = request.query_value("to");
+    SKEP_TRY_ASSIGN(const model::NodeId node,
+                    to.empty()
+                        ? choose_refuge(*view, set)
+                        : api::find_node(*view, to).map([](const auto& one) { return one->id; }));
+    wish = wish_for(set, node);
+    return {};
+  };
+  SKEP_CO_TRY(co_await read.run(plan));
+  const model::FeatureRequest write = request_for(wish);
+  SKEP_CO_TRY(co_await context.control.write(write));
+  const nlohmann::json json = {{"To", wish.node.str()}};
+  co_return Response::json(api::json_text(json)).about("to", wish.node.str());
+}
+
+Answer promote(Context& context, const Request& request, Exchange&) {
+  for (int tries = 1;; ++tries) {
+    SKEP_CO_TRY(co_await context.control.fresh());
+    SKEP_CO_TRY_ASSIGN(const store::View* view, api::need_store(context));
+    SKEP_CO_TRY_ASSIGN(const Set set, named_set(*view, request));
+    const std::string_view to = request.query_value("to");
+    if (set.latest().node.str() == to)
+      co_return Response::empty(204);  // as when a request is repeated
+    SKEP_CO_TRY_ASSIGN(const Job job, promotion(*view, set, context.options.now()));
+    if (job.begin.node.str() != to)
+      co_return fail(ErrorKind::conflict,
+                     "the newest copy is now on " + set.standby()->hostname + "; try again");
+    const Status done = co_await run_job(context, job);
+    if (done) co_return Response::empty(204).about("standby", set.latest().set);
+    if (done.error().kind == ErrorKind::precondition)
+      co_return fail(ErrorKind::conflict, "nothing was promoted: " + done.error().message);
+    if (done.error().kind != ErrorKind::conflict || tries == kPromotionTriesMax)
+      co_return fail(done.error());
+  }
+}
+
+asio::awaitable<bool> ignore_size(agent::VolumeSize) {
+  co_return true;
+}
+asio::awaitable<bool> ignore_warning(std::string) {
+  co_return true;
+}
+
+Answer convert(Context& context, const Request& request, Exchange& exchange) {
+  agent::VolumeCopy copy;
+  copy.action = request.query_flag("check") ? agent::VolumeCopy::Action::check
+                                            : agent::VolumeCopy::Action::restore;
+  copy.volume.name = request.parameter("name");
+  SKEP_CO_TRY(context.volumes.find(copy.volume.name));
+  copy.while_wanted = [&exchange](asio::awaitable<Status> work) {
+    return api::while_connected(exchange, std::move(work));
+  };
+  copy.progress = &ignore_size;
+  copy.warning = &ignore_warning;  // about sockets, which a program makes anew
+  SKEP_CO_TRY(co_await context.copies.snapshots().convert(std::move(copy)));
+  co_return Response::empty(204);
+}
+
+void add_standby_metrics(api::Exposition& out, const store::View& view) {
+  for (const Set& set : sets_in(view)) {
+    if (set.latest().retired) continue;
+    const Standing standing = standing_of(view, set, base::wall_now());
+    const api::MetricLabels labels =
+        api::MetricLabels().with("replica", set.latest().set).with("node", set.latest().hostname);
+    // Labels: replica, node
+    out.add(labels, {{"skep_standby_problem", standing.problem.has_value(),
+                      "1 if `skep standby ls` shows a problem for the replica."},
+                     {"skep_standby_period_seconds", set.latest().period.count() / 1e9,
+                      "How far its standby copy may be behind."}});
+    if (!standing.copy) continue;
+    // Labels: replica, node, standby_node
+    out.add(labels.with("standby_node", standing.copy->hostname),
+            {{"skep_standby_age_seconds", standing.age.count() / 1e9,
+              "How far its standby copy is behind."}});
+  }
+}
+
+const api::Routes kRoutes = {
+    {"GET", "/skep/v1/standbys", &list_sets, api::kStackRead, Fresh::preferred},
+    {"POST", "/skep/v1/standbys/{id}/move", &move, Role::admin, Fresh::required},
+    {"POST", "/skep/v1/standbys/{id}/promote", &promote, Role::admin},
+    {"POST", "/skep/v1/volumes/{name}/convert", &convert, Role::admin},
+    {"POST", "/skep/v1/standby-node/{action}", &serve_node, Role::admin},
+};
+
+}  // namespace
+
+constinit const DaemonFeature kDaemon = {
+    .rules = &kRules,
+    .routes = &kRoutes,
+    .add_metrics = &add_standby_metrics,
+    .start_with_api = &start_leader_work,
+};
+
+}  // namespace skep::standby

@@ -1,0 +1,113 @@
+// What standbys add to the core: a label, a planner module, one write, and a check of the status.
+// SPDX-License-Identifier: Apache-2.0
+#include "features/standby/feature.hpp"
+
+#include <fmt/core.h>
+
+#include "core/rules/modes.hpp"
+#include "core/scheduler/groups.hpp"
+#include "core/store/volume_records.hpp"
+#include "core/store/volumes.hpp"
+#include "features/standby/rules/requests.hpp"
+#include "features/standby/rules/rows.hpp"
+#include "features/standby/rules/standing.hpp"
+
+namespace skep::standby {
+namespace {
+
+constexpr uint64_t kReplicasMax = 100;  // each costs the managers two writes for each copy
+
+Status validate(const model::ServiceSpec& spec) {
+  SKEP_TRY(period_of(spec.labels));
+  const auto* mode = std::get_if<model::Replicated>(&spec.mode);
+  if (!mode || mode->replicas > kReplicasMax)
+    return fail(ErrorKind::invalid,
+                "label skep.standby needs a replicated service with at most 100 replicas");
+  if (model::label_value(spec.labels, model::kVolumesLabel) == "move")
+    return fail(ErrorKind::invalid,
+                "with skep.volumes=move a replica starts without its data, so remove that label or "
+                "skep.standby");
+  return {};
+}
+
+void warn(const model::ServiceSpec*, const model::ServiceSpec& spec,
+          std::vector<std::string>& warnings) {
+  if (!period_of(spec.labels)) return;
+  for (const std::string& path : model::data_binds(spec.task, spec.labels))
+    warnings.push_back("a standby doesn't copy " + path + ", which keeps " + spec.name +
+                       " on its node; mount that read-only, or make it a volume");
+}
+
+// A task that no node could take over is drained like any other with local data.
+bool moves_data_of(const store::View& view, const model::Task& task) {
+  const auto rows = view.tagged<model::Standby>(store::mounted_by_tag(task.service_name));
+  if (rows.empty()) return false;
+  const std::vector<std::string> own = store::slot_volumes(view, task);
+  for (const auto& row : rows) {
+    if (row->node != task.node || row->retired ||
+        (!own.empty() && std::ranges::count(own, row->name) == 0))
+      continue;
+    const Set set = set_of(view, row);
+    const auto can_take = [&](const store::Row<model::Node>& node) {
+      return node->id != task.node && check_candidate(view, set, node);
+    };
+    bool has_refuge = false;
+    view.walk_nodes({}, [&](const auto& node) { return !(has_refuge = can_take(node)); });
+    return has_refuge && set.is_checked() && bind_of(view, set).empty();
+  }
+  return false;
+}
+
+// Whether the service runs, and yet nothing of it has a standby.
+bool lacks_volumes(const store::View& view, const model::Service& service) {
+  bool runs = false;
+  view.each_task_of_service(service.id, [&](const auto& task) {
+    runs |= task->status.state == model::TaskState::running;
+  });
+  const auto rows = view.tagged<model::Standby>(store::mounted_by_tag(service.name));
+  return runs && std::ranges::all_of(rows, &model::Standby::retired);
+}
+
+// Empty if no service has the label.
+std::string assess(const store::View& view, model::WallTime now,
+                   std::vector<status::Problem>& problems) {
+  size_t count = 0, current = 0;
+  for (const Set& set : sets_in(view)) {
+    if (set.latest().retired) continue;
+    const Standing standing = standing_of(view, set, now);
+    if (standing.problem) problems.push_back(*standing.problem);
+    ++count;
+    current += standing.copy &&
+               (standing.state == Standing::State::ok || standing.state == Standing::State::moving);
+  }
+  for (const auto& service : view.tagged<model::Service>(store::label_tag(kStandbyLabel))) {
+    if (!lacks_volumes(view, *service)) continue;
+    ++count;
+    problems.push_back({.subject = {"service", service->id.str(), service->name},
+                        .what = service->name + " has nothing that a standby could copy",
+                        .why = "mount a named local volume, or remove the label skep.standby"});
+  }
+  return count == 0 ? "" : fmt::format("{} of {} up to date", current, count);
+}
+
+constexpr model::FeatureLabel kLabels[] = {
+    {.name = kStandbyLabel,
+     .needs = model::Role::deploy,
+     .validate = &validate,
+     .guards_data = [](const std::string&) { return true; },
+     .needs_snapshots = true},
+};
+
+}  // namespace
+
+constinit const model::FeatureRules kRules = {
+    .name = "standbys",
+    .labels = kLabels,
+    .warn = &warn,
+    .make_module = &make_rows,
+    .moves_data_of = &moves_data_of,
+    .apply = &apply_request,
+    .assess = &assess,
+};
+
+}  // namespace skep::standby

@@ -1,0 +1,225 @@
+// All that a decision needs is in the rows, so a new leader goes on where the last one has stopped.
+// SPDX-License-Identifier: Apache-2.0
+#include "features/standby/rules/jobs.hpp"
+
+#include <algorithm>
+
+#include "core/store/volumes.hpp"
+
+namespace skep::standby {
+namespace {
+
+using model::Nanoseconds, model::NodeId, model::Standby, model::StandbyCopy, model::WallTime;
+using std::chrono::minutes, std::chrono::seconds;
+
+constexpr seconds kForeignJobGrace{5};  // for a promotion, which any manager may run
+constexpr seconds kBackoffMax{30};
+constexpr seconds kDropRetry{10};
+constexpr minutes kStandbyPatience{10};  // a reboot must not cause a new copy of everything
+constexpr minutes kCandidateRetry{1};    // meanwhile a worse node keeps its copy up to date
+// A switch stops the tasks once a copy has been this short, or after this many copies.
+constexpr seconds kShortCopy{3};
+constexpr uint32_t kCatchUpsMax = 3;
+
+Action order_for(const Set& set, const model::StandbyChange& job, Order::Kind kind) {
+  const bool is_for_copy = kind >= Order::Kind::prepare;
+  Action action{.node = is_for_copy ? job.node : set.latest().node, .order = {kind, job.epoch}};
+  for (const store::Row<Standby>& row : set.rows) {
+    if (kind == Order::Kind::check && row->driver) continue;
+    Order::Volume volume{.name = row->name,
+                         .standby = row->id.str(),
+                         .driver = row->driver.value_or(model::VolumeDriverConfig())};
+    for (const StandbyCopy& copy : row->copies) {
+      if (!copy.obsolete && copy.snapshot != 0) volume.keeps.push_back(copy.snapshot);
+      if (copy.node != job.node) continue;
+      if (is_for_copy) volume.keep_before = copy.keep_before;
+      if (kind == Order::Kind::activate && job.job == JobKind::switch_over) {
+        volume.needs = job.epoch;
+      } else if (kind == Order::Kind::activate || (kind != Order::Kind::drop && !copy.lacks_base)) {
+        volume.needs = copy.snapshot;
+      }
+    }
+    action.order.volumes.push_back(std::move(volume));
+  }
+  return action;
+}
+
+Job make_job(const Set& set, JobKind kind, NodeId node, WallTime now) {
+  Job job{{.job = kind,
+           .epoch = static_cast<uint64_t>(std::max<int64_t>(0, now.unix_ns / 1'000'000)),
+           .node = node},
+          {}};
+  for (const auto& row : set.rows) {
+    job.begin.rows.push_back({row->id, row->epoch});
+    job.begin.epoch = std::max(job.begin.epoch, row->epoch + 1);
+  }
+  const auto add = [&](Order::Kind order) {
+    job.actions.push_back(order_for(set, job.begin, order));
+  };
+  const auto add_transfers = [&] {
+    for (const Order::Volume& one : order_for(set, job.begin, Order::Kind::prepare).order.volumes)
+      job.actions.push_back({.kind = Action::Kind::transfer,
+                             .node = set.latest().node,
+                             .transfer = {one.name, one.standby, job.begin.epoch, one.needs}});
+  };
+  switch (kind) {
+    case JobKind::check:
+      add(Order::Kind::check);
+      break;
+    case JobKind::copy:
+      add(Order::Kind::take);
+      add(Order::Kind::prepare);
+      add_transfers();
+      break;
+    case JobKind::switch_over:
+      add(Order::Kind::prepare);
+      job.actions.push_back({.kind = Action::Kind::await_stop, .node = set.latest().node});
+      add(Order::Kind::seal);
+      add_transfers();
+      [[fallthrough]];
+    case JobKind::promote:
+      add(Order::Kind::activate);
+      break;
+    case JobKind::drop:
+      add(Order::Kind::drop);
+      break;
+    case JobKind::release:
+      add(Order::Kind::release);
+      break;
+  }
+  return job;
+}
+
+// The best of the nodes that pass `check`: one that hasn't failed lately, and has a copy already.
+Result<NodeId> best_node(const store::View& view, const Set& set,
+                         const std::function<Status(const store::Row<model::Node>&)>& check) {
+  std::vector<std::tuple<WallTime, int, uint64_t, NodeId>> ranks;
+  view.each_node([&](const store::Row<model::Node>& node) {
+    if (node->id == set.latest().node || node->has_left()) return;
+    const std::optional<StandbyCopy> copy = set.copy_on(node->id);
+    const uint64_t spread = node->id.bits.low ^ set.rows.front()->id.bits.low;
+    ranks.emplace_back(copy ? copy->failed_at : WallTime(), !copy ? 2 : copy->snapshot == 0, spread,
+                       node->id);
+  });
+  std::ranges::sort(ranks);
+  std::optional<Error> first;
+  for (const auto& rank : ranks) {
+    const Status passed = check(view.node(std::get<NodeId>(rank)));
+    if (passed) return std::get<NodeId>(rank);
+    if (!first) first = passed.error();
+  }
+  if (!first) return fail(ErrorKind::conflict, "the cluster has no second node; add one");
+  return fail(ErrorKind::conflict,
+              (ranks.size() > 1 ? "no other node suits it; " : "") + first->message);
+}
+
+// Whether a backup, a restore or a conversion has one of the volumes to itself.
+bool is_leased(const store::View& view, const Set& set) {
+  const std::vector<std::string> names = set.names();
+  return nullptr != view.first<model::VolumeLease>([&](const model::VolumeLease& lease) {
+    return lease.id != set.latest().lease &&
+           (lease.lasting || (lease.node == set.latest().node && lease.excludes_tasks())) &&
+           std::ranges::find_first_of(lease.volumes, names) != lease.volumes.end();
+  });
+}
+
+// Attempts that fail slowly use at most a fifth of the link.
+Nanoseconds backoff(const Standby& row) {
+  if (row.failures == 0) return {};
+  const Nanoseconds wait = std::min(seconds(1 << std::min(row.failures - 1, 5U)), kBackoffMax);
+  return row.failures > 2 ? wait + 4 * row.took : wait;
+}
+
+std::optional<Job> next_move(const store::View& view, const Set& set, NodeId to, WallTime now) {
+  const Standby& row = set.latest();
+  const std::optional<StandbyCopy> copy = set.copy_on(to);
+  const bool is_close = copy && copy->snapshot != 0 && copy->taken_at == row.begun_at &&
+                        !row.failure && !row.lease && row.catch_ups > 0 &&
+                        now - row.ended_at < 2 * kShortCopy &&
+                        (row.took < kShortCopy || row.catch_ups >= kCatchUpsMax);
+  if (!check_move(view, set, to)) return std::nullopt;
+  return make_job(set, is_close ? JobKind::switch_over : JobKind::copy, to, now);
+}
+
+}  // namespace
+
+model::StandbyChange Job::end(model::StandbyFailure failure) const {
+  model::StandbyChange change = begin;
+  change.kind = model::StandbyChange::Kind::end;
+  for (auto& row : change.rows) row.epoch = begin.epoch;
+  change.failure = std::move(failure);
+  return change;
+}
+
+Result<NodeId> choose_refuge(const store::View& view, const Set& set) {
+  return best_node(view, set, [&](const auto& node) {
+    return check_candidate(view, set, node).and_then([&] {
+      return check_move(view, set, node->id);
+    });
+  });
+}
+
+Result<NodeId> choose_target(const store::View& view, const Set& set, WallTime now) {
+  const std::optional<StandbyCopy> present = set.standby();
+  const bool is_there = present && is_up(view, present->node);
+  // A node that has lost a promotion has crashed, so it isn't waited for.
+  if (present && is_allowed(view, set, present->node) && (is_there || present->keep_before == 0) &&
+      now - present->taken_at <= set.latest().period + kStandbyPatience) {
+    if (is_there) return present->node;
+    return fail(ErrorKind::conflict, present->hostname + " is down");
+  }
+  const Result<NodeId> best =
+      best_node(view, set, std::bind_front(&check_candidate, std::cref(view), std::cref(set)));
+  const WallTime failed_at = best ? set.copy_on(*best).value_or(StandbyCopy()).failed_at : now;
+  return is_there && failed_at && now - failed_at < kCandidateRetry &&
+                 present->failed_at <= failed_at
+             ? present->node
+             : best;
+}
+
+std::optional<Job> next_job(const store::View& view, const Set& set, WallTime now) {
+  const Standby& row = set.latest();
+  if (row.ended_at < row.begun_at && now - row.begun_at < kForeignJobGrace) return std::nullopt;
+  const bool is_ready = is_up(view, row.node);
+  // While the data's node is away, any copy may be all that is left.
+  for (const StandbyCopy& copy : set.copies()) {
+    if (copy.obsolete && is_up(view, copy.node) &&
+        (is_ready || row.retired || copy.keep_before != 0) && now - copy.failed_at >= kDropRetry)
+      return make_job(set, JobKind::drop, copy.node, now);
+  }
+  if (!is_ready || now - row.ended_at < backoff(row) || is_leased(view, set)) return std::nullopt;
+  if (row.retired)
+    return row.driver ? std::optional(make_job(set, JobKind::release, {}, now)) : std::nullopt;
+  if (!set.is_checked()) return make_job(set, JobKind::check, {}, now);
+  if (row.move_to || view.node(row.node)->is_drained()) {
+    const Result<NodeId> to = row.move_to ? row.move_to : choose_refuge(view, set);
+    if (auto job = to ? next_move(view, set, *to, now) : std::nullopt) return job;
+  }
+  const Result<NodeId> target = choose_target(view, set, now);
+  if (!target) return std::nullopt;
+  const StandbyCopy copy = set.copy_on(*target).value_or(StandbyCopy());
+  // The next copy should have arrived before this one is a period old.
+  const Nanoseconds rest = row.period - std::max(row.period / 4, 2 * row.took);
+  if (copy.snapshot != 0 && copy.keep_before == 0 && !row.failure && !row.lease &&
+      now >= copy.taken_at && now - copy.taken_at < rest)
+    return std::nullopt;
+  return make_job(set, JobKind::copy, *target, now);
+}
+
+Result<Job> promotion(const store::View& view, const Set& set, WallTime now) {
+  const Standby& row = set.latest();
+  const std::optional<StandbyCopy> copy = set.standby();
+  if (!may_be_promoted(view, set))
+    return fail(ErrorKind::conflict,
+                row.hostname + " is up, so nothing needs to be lost; use `skep standby switch " +
+                    row.set + "`");
+  if (!copy)
+    return fail(ErrorKind::conflict, row.set + " has no whole standby copy; bring " + row.hostname +
+                                         " back, or restore a backup");
+  if (!is_up(view, copy->node))
+    return fail(ErrorKind::conflict, "its standby copy is on " + copy->hostname +
+                                         ", which is down too; bring one of them back");
+  return make_job(set, JobKind::promote, copy->node, now);
+}
+
+}  // namespace skep::standby

@@ -1,0 +1,49 @@
+// Decides which job a set needs next, and what that job consists of.
+//
+// A job *begins* with a write that gives the set's rows a new epoch, carries out a fixed list of actions,
+// and *ends* with a write that is refused if another job has begun since. So whoever runs a job may die or
+// stall at any point, and the next job needs to know nothing about it.
+//
+//     check         the node marks the volumes, if it can send them
+//     copy          take a snapshot, prepare the other node, transfer
+//     switch_over   stop the tasks, prepare, seal, transfer, activate; the nodes then swap their roles
+//     promote       activate; only a person asks for this
+//     drop          a node removes its copy
+//     release       the live volume loses its snapshots and its mark
+//
+// Pure; any thread.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "features/standby/rules/orders.hpp"
+#include "features/standby/rules/sets.hpp"
+
+namespace skep::standby {
+
+struct Action {
+  enum class Kind : uint8_t { order, transfer, await_stop };
+  Kind kind = Kind::order;
+  model::NodeId node{};  // that gets the order, sends the transfer, or has the tasks
+  Order order{};
+  Transfer transfer{};  // goes to the job's other node
+};
+
+struct Job {
+  model::StandbyChange begin;
+  std::vector<Action> actions;
+  // The write that ends it.
+  model::StandbyChange end(model::StandbyFailure failure) const;
+};
+
+// The node that should get the set's next copy, or that the set should move to. Errors: conflict, which
+// says why there is none now.
+Result<model::NodeId> choose_target(const store::View& view, const Set& set, model::WallTime now);
+// The same as if the set's node were drained. Errors: also those of check_move().
+Result<model::NodeId> choose_refuge(const store::View& view, const Set& set);
+
+// The job that is due, if any. Requires: the caller runs no job of this set.
+std::optional<Job> next_job(const store::View& view, const Set& set, model::WallTime now);
+// The job that promotes the set's standby. Errors: conflict.
+Result<Job> promotion(const store::View& view, const Set& set, model::WallTime now);
+
+}  // namespace skep::standby

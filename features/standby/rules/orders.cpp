@@ -1,0 +1,167 @@
+// A volume is an order's if its mark or one of its snapshots has the row's id. The snapshots outlast a
+// loss of the node's database.
+// SPDX-License-Identifier: Apache-2.0
+#include "features/standby/rules/orders.hpp"
+
+#include <algorithm>
+#include <set>
+
+#include "core/base/text.hpp"
+#include "core/base/time_text.hpp"
+
+namespace skep::standby {
+namespace {
+
+using Kind = Order::Kind;
+using Role = model::VolumeMark::Role;
+using Fault = model::StandbyFailure::Kind;
+
+constexpr std::string_view kSnapshotPrefix = "standby-";
+
+// One volume of an order.
+struct Subject {
+  const Order& order;
+  const Order::Volume& wanted;
+  const Found& found;
+
+  // The epochs of its snapshots.
+  std::set<uint64_t> epochs() const {
+    const std::string prefix = std::string(kSnapshotPrefix) + wanted.standby + "-";
+    std::set<uint64_t> all;
+    for (const std::string& name : found.snapshots) {
+      const auto epoch = name.starts_with(prefix)
+                             ? model::parse_number<uint64_t>(name.substr(prefix.size()))
+                             : std::nullopt;
+      if (epoch) all.insert(*epoch);
+    }
+    return all;
+  }
+  bool is_marked() const { return found.mark.standby == wanted.standby; }
+  bool is_ours() const { return is_marked() || (found.mark.standby.empty() && !epochs().empty()); }
+  std::string snapshot(uint64_t epoch) const { return snapshot_name(wanted.standby, epoch); }
+
+  model::StandbyFailure refusal() const {
+    const auto refuse = [&](Fault kind, const std::string& text) {
+      return model::StandbyFailure{kind, {}, "volume " + wanted.name + " " + text};
+    };
+    const bool follows_prepare = order.kind == Kind::activate && found.mark.role == Role::copy;
+    if ((is_marked() || order.kind == Kind::check) &&
+        order.epoch < found.mark.epoch + (follows_prepare ? 0 : 1))
+      return refuse(Fault::other, "has had a newer order");
+    if (order.kind <= Kind::seal) {
+      if (!found.exists) return refuse(Fault::replaced, "is gone");
+      if (found.mark.role == Role::copy || (order.kind != Kind::check && !is_ours()))
+        return refuse(Fault::replaced, "isn't the one that was copied");
+      if (!found.can_send)
+        return refuse(Fault::unconverted, "has a driver that can't send snapshots");
+    } else if (!is_ours()) {
+      if (order.kind == Kind::release || order.kind == Kind::drop) return {};
+      if (found.exists && wanted.needs == 0)
+        return refuse(Fault::other,
+                      "exists there with other data; remove it if you don't need that");
+    }
+    if (needs_unmounted(order.kind) && found.is_mounted)
+      return refuse(Fault::other, "is still mounted by a container");
+    if (wanted.needs != 0 &&
+        !(is_ours() && (order.kind == Kind::activate || epochs().contains(wanted.needs))))
+      return refuse(Fault::lacks_base, "lacks the last snapshot");
+    return {};
+  }
+
+  void mark(Role role, std::vector<Step>& steps) const {
+    steps.push_back({.kind = found.exists ? Step::Kind::mark : Step::Kind::create,
+                     .volume = wanted.name,
+                     .mark = {wanted.standby, order.epoch, role}});
+  }
+
+  void prune(const std::vector<uint64_t>& keeps, std::vector<Step>& steps) const {
+    for (const std::string& name : found.snapshots) {
+      const auto is_it = [&](uint64_t epoch) { return name == snapshot(epoch); };
+      if (name.starts_with(kSnapshotPrefix) && std::ranges::none_of(keeps, is_it))
+        steps.push_back({Step::Kind::remove_snapshot, wanted.name, name});
+    }
+  }
+
+  // Copies into spare volumes whatever the live volume may lack.
+  void set_aside(model::WallTime now, std::vector<Step>& steps) const {
+    constexpr size_t kNameBytesMax = 90;
+    const std::string time = model::time_text(now).substr(0, 19);
+    const std::string name = wanted.name.substr(0, kNameBytesMax) +
+                             (wanted.name.size() > kNameBytesMax ? wanted.standby.substr(17) : "") +
+                             ".spare-" + model::replace_all(time, ":", "");
+    const bool is_kept = !is_marked() || found.mark.epoch < wanted.keep_before;
+    if (found.mark.role == Role::live || (found.mark.role == Role::sealed && is_kept)) {
+      const std::string present =
+          std::string(kSnapshotPrefix) + "spare-" + std::to_string(order.epoch);
+      steps.push_back({Step::Kind::take, wanted.name, present});
+      steps.push_back({Step::Kind::clone, wanted.name, present, name});
+      steps.push_back({Step::Kind::remove_snapshot, wanted.name, present});
+    }
+    if (is_kept && (!is_marked() || found.mark.role == Role::copy) && !epochs().empty())
+      steps.push_back({Step::Kind::clone, wanted.name, snapshot(*epochs().rbegin()),
+                       name + (is_marked() ? "" : "-copy")});
+  }
+};
+
+// The snapshot that the order names. After a restore of an older state of the cluster, the node may have
+// only newer ones; then it is the newest that all volumes have. Returns 0 if there is none.
+uint64_t snapshot_to_activate(const std::vector<Subject>& all) {
+  std::set<uint64_t> common = all.front().epochs();
+  for (const Subject& one : all)
+    std::erase_if(common, [own = one.epochs()](uint64_t epoch) { return !own.contains(epoch); });
+  const uint64_t named = all.front().wanted.needs;
+  return common.contains(named)                       ? named
+         : common.empty() || *common.rbegin() < named ? 0
+                                                      : *common.rbegin();
+}
+
+}  // namespace
+
+std::string snapshot_name(const std::string& standby, uint64_t epoch) {
+  return std::string(kSnapshotPrefix) + standby + "-" + std::to_string(epoch);
+}
+
+tl::expected<std::vector<Step>, model::StandbyFailure> steps_for(const Order& order,
+                                                                 const std::vector<Found>& found,
+                                                                 model::WallTime now) {
+  std::vector<Subject> all;
+  for (size_t at = 0; at < order.volumes.size(); ++at) {
+    all.push_back({order, order.volumes[at], found[at]});
+    if (const model::StandbyFailure refusal = all.back().refusal()) return tl::unexpected(refusal);
+  }
+  const uint64_t active = order.kind == Kind::activate ? snapshot_to_activate(all) : 0;
+  if (order.kind == Kind::activate && active == 0)
+    return tl::unexpected(
+        model::StandbyFailure{Fault::lacks_base, {}, "the copy lacks its snapshot"});
+  std::vector<Step> steps;
+  for (const Subject& one : all) {
+    const std::string& name = one.wanted.name;
+    if (!one.is_ours() && (order.kind == Kind::release || order.kind == Kind::drop)) continue;
+    if (order.kind >= Kind::prepare && one.found.exists) one.set_aside(now, steps);
+    one.mark(order.kind >= Kind::prepare ? Role::copy
+             : order.kind == Kind::seal  ? Role::sealed
+                                         : Role::live,
+             steps);
+    if (order.kind == Kind::drop) {
+      steps.push_back({Step::Kind::discard, name});
+    } else if (order.kind == Kind::activate) {
+      steps.push_back({Step::Kind::revert, name, one.snapshot(active)});
+      one.mark(Role::sealed, steps);
+    } else {
+      one.prune(one.wanted.keeps, steps);
+    }
+    if (order.kind == Kind::release) steps.push_back({Step::Kind::mark, name});
+  }
+  for (const Subject& one : all) {
+    if (order.kind == Kind::take || order.kind == Kind::seal)
+      steps.push_back({Step::Kind::take, one.wanted.name, one.snapshot(order.epoch)});
+  }
+  return steps;
+}
+
+bool may_transfer(const Transfer& transfer, const model::VolumeMark& mark, End end) {
+  return mark.standby == transfer.standby && mark.epoch == transfer.epoch &&
+         (mark.role == Role::copy) == (end == End::receiver);
+}
+
+}  // namespace skep::standby

@@ -1,0 +1,86 @@
+// What a job asks of a node, and the steps by which the node does it.
+//
+// A node trusts its own marks more than the managers' rows, which may be late or from an older state:
+//
+//   - It refuses an order with a lower epoch than it has seen for that volume.
+//   - It never changes a volume that isn't the order's, whatever its name.
+//   - Before a volume becomes a copy or is removed, it keeps all data that may exist nowhere else.
+//
+// The steps are in such an order that the node may crash after any of them. Pure; any thread.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "core/model/standby.hpp"
+
+namespace skep::standby {
+
+struct Order {
+  enum class Kind : uint8_t {
+    // For the node with the live volumes:
+    check,    // marks them, if they can be sent
+    take,     // takes the snapshot `epoch`
+    seal,     // like `take`, once their containers have stopped
+    release,  // removes their snapshots and marks
+    // For the other node:
+    prepare,   // makes them copies that can receive the snapshot `epoch`
+    activate,  // gives them the files of a snapshot, and lets containers mount them
+    drop,      // removes them
+  };
+  struct Volume {
+    std::string name;
+    std::string standby;  // the id of its row
+    uint64_t needs = 0;   // a snapshot that it must have: the base, or the one to activate
+    std::vector<uint64_t> keeps{};       // its other snapshots are removed
+    uint64_t keep_before = 0;            // see model::StandbyCopy
+    model::VolumeDriverConfig driver{};  // with `labels`, for a copy that is missing
+    model::Labels labels{};
+  };
+  Kind kind = Kind::check;
+  uint64_t epoch = 0;
+  std::vector<Volume> volumes{};
+};
+
+// One volume's snapshot on its way to the other node.
+struct Transfer {
+  std::string name, standby;  // as in Order::Volume
+  uint64_t epoch = 0;
+  uint64_t base = 0;  // 0: all files travel
+};
+
+// What a node has under a volume's name.
+struct Found {
+  bool exists = false;
+  bool can_send = false;
+  bool is_mounted = false;
+  model::VolumeMark mark{};
+  std::vector<std::string> snapshots{};
+};
+
+// A node carries out consecutive steps `take` together, at one moment.
+struct Step {
+  enum class Kind : uint8_t { create, mark, take, remove_snapshot, revert, clone, discard };
+  Kind kind;
+  std::string volume;
+  std::string snapshot{};
+  std::string clone{};       // the new volume's name
+  model::VolumeMark mark{};  // also for `create`
+};
+
+// The name of a snapshot at its driver. It is the same on all nodes.
+std::string snapshot_name(const std::string& standby, uint64_t epoch);
+
+// `found` has an entry for each of the order's volumes. `now` is for the names of spare volumes.
+tl::expected<std::vector<Step>, model::StandbyFailure> steps_for(const Order& order,
+                                                                 const std::vector<Found>& found,
+                                                                 model::WallTime now);
+
+// Whether a volume with this mark may take part in the transfer, as its sender or its receiver.
+enum class End : uint8_t { sender, receiver };
+bool may_transfer(const Transfer& transfer, const model::VolumeMark& mark, End end);
+
+// Whether the order can't be carried out while a container has one of its volumes.
+inline bool needs_unmounted(Order::Kind kind) {
+  return kind == Order::Kind::seal || kind >= Order::Kind::prepare;
+}
+
+}  // namespace skep::standby

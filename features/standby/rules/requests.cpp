@@ -1,0 +1,252 @@
+// A switch or a promotion takes effect in its last write, which moves the rows, the records and the claims
+// together. Until then the old node has the live volumes, whatever the nodes have done.
+// SPDX-License-Identifier: Apache-2.0
+#include "features/standby/rules/requests.hpp"
+
+#include <algorithm>
+
+#include "core/base/printable.hpp"
+#include "core/model/codec/codec.hpp"
+#include "core/model/codec/volume.pb.h"
+#include "core/planner/volumes/leases.hpp"
+#include "core/rules/local_volumes.hpp"
+#include "core/rules/mounts.hpp"
+#include "features/standby/feature.hpp"
+
+namespace skep::standby {
+namespace {
+
+using model::Standby, model::StandbyChange, model::StandbyCopy;
+using Fault = model::StandbyFailure::Kind;
+
+constexpr size_t kFailedCandidatesMax = 8;  // each bars its node from that volume's name
+constexpr size_t kFailureBytesMax = 400;
+
+StandbyCopy& entry_for(Standby& row, const model::Node& node) {
+  const auto found = std::ranges::find(row.copies, node.id, &StandbyCopy::node);
+  return found != row.copies.end()
+             ? *found
+             : row.copies.emplace_back(StandbyCopy{node.id, node.description.hostname});
+}
+
+// One write to one set.
+struct Write {
+  store::Draft& draft;
+  const StandbyChange& change;
+  const Set set;  // as it was before
+  model::IdSource& ids;
+  const model::WallTime now;
+  const store::Row<model::Node> other = draft.node(change.node);
+
+  void edit(const std::function<void(Standby&)>& apply) const {
+    for (const auto& stored : set.rows) {
+      Standby row = *draft.get(stored->id);
+      apply(row);
+      draft.put(std::move(row));
+    }
+  }
+  model::VolumeLease lease() const {
+    return {.volumes = set.names(),
+            .node = set.latest().node,
+            .purpose = "a switch to " + other->shown_name(),
+            .stops_users = true};
+  }
+
+  Status wish() const {
+    const bool stays = change.node == set.latest().node;
+    if (!stays && !is_up(draft, set.latest().node))
+      return fail(ErrorKind::conflict,
+                  set.latest().hostname + " is down; see `skep standby promote --help`");
+    if (!stays && !set.is_checked())
+      return fail(ErrorKind::conflict,
+                  set.latest().set + " has no standby yet; see `skep standby ls`");
+    if (!stays) SKEP_TRY(check_move(draft, set, change.node));
+    edit([&](Standby& row) {
+      row.move_to = stays ? model::NodeId() : change.node;
+      row.failures = row.catch_ups = 0;
+      if (!stays) row.failure = {};
+    });
+    return {};
+  }
+
+  Status begin() const {
+    if (std::ranges::any_of(set.rows, [&](const auto& row) { return row->epoch >= change.epoch; }))
+      return fail(ErrorKind::invalid, "a job needs a new epoch");
+    for (const auto& row : set.rows) draft.erase(row->lease);
+    model::VolumeLeaseId stop;
+    if (change.job == JobKind::switch_over) {
+      SKEP_TRY(check_move(draft, set, change.node));
+      SKEP_TRY_ASSIGN(stop, planner::lease_volumes(draft, lease(), ids, now));
+    }
+    edit([&](Standby& row) {
+      row.epoch = change.epoch;
+      row.begun_at = now;
+      row.lease = stop;
+      if (!other) return;
+      StandbyCopy& copy = entry_for(row, *other);
+      if (change.job == JobKind::drop) copy.snapshot = 0;
+      if (change.job == JobKind::drop) copy.obsolete = true;
+      const auto is_failed = [](const StandbyCopy& one) {
+        return one.failed_at && one.snapshot == 0 && !one.obsolete;
+      };
+      if (static_cast<size_t>(std::ranges::count_if(row.copies, is_failed)) >
+              kFailedCandidatesMax &&
+          !is_failed(copy))
+        std::ranges::find_if(row.copies, is_failed)->obsolete = true;
+    });
+    return {};
+  }
+
+  void note_failure(Standby& row) const {
+    const model::StandbyFailure& failure = change.failure;
+    if (other) {
+      StandbyCopy& copy = entry_for(row, *other);
+      const bool is_there = failure.node == change.node;
+      if (is_there || change.job == JobKind::drop) copy.failed_at = now;
+      if (failure.kind == Fault::lacks_base && is_there) copy.snapshot = 0;
+      if (failure.kind == Fault::lacks_base && !is_there) copy.lacks_base = true;
+    }
+    // The reason for a promotion must outlast one that fails.
+    if (change.job == JobKind::drop || change.job == JobKind::promote) return;
+    row.failure = {failure.kind, failure.node,
+                   model::printable(failure.text.substr(0, kFailureBytesMax))};
+    row.failures += row.failures < UINT32_MAX;
+    row.took = now - row.begun_at;
+    row.catch_ups = 0;
+    if (failure.kind != Fault::lacks_base) row.move_to = {};
+  }
+
+  // Unless the managers know of another, a volume that can be sent is of skep's own driver.
+  void note_driver(Standby& row) const {
+    const store::Row<model::VolumeRecord> stored = draft.get(model::record_id(row.node, row.name));
+    if (row.driver || !stored) return;
+    model::VolumeRecord record = *stored;
+    if (!record.driver || model::is_plain_volume(*record.driver))
+      record.driver = {std::string(model::kSnapshotVolumeDriver)};
+    row.driver = record.driver;
+    row.driver->options.erase("from");
+    draft.put(std::move(record));
+  }
+
+  void note_copy(Standby& row) const {
+    entry_for(row, *other) = {other->id, other->description.hostname, change.epoch, row.begun_at};
+    row.took = now - row.begun_at;
+    const store::Row<model::Node> own = draft.node(row.node);
+    row.catch_ups = row.move_to || (own && own->is_drained()) ? row.catch_ups + 1 : 0;
+    if (!is_allowed(draft, set, other->id)) return;
+    for (StandbyCopy& copy : row.copies) {
+      if (copy.node == other->id || std::exchange(copy.obsolete, true)) continue;
+      copy.failed_at = {};
+    }
+  }
+
+  void swap_roles(Standby& row) const {
+    StandbyCopy former{row.node, row.hostname, change.epoch, now};
+    const StandbyCopy winner = entry_for(row, *other);
+    std::erase(row.copies, winner);
+    for (StandbyCopy& copy : row.copies) {
+      copy.obsolete = true;
+      if (change.job == JobKind::promote && copy.snapshot > winner.snapshot)
+        copy.keep_before = change.epoch;
+    }
+    // The loser still has the snapshot that was promoted, so only the difference to that will travel.
+    if (change.job == JobKind::promote)
+      former = {row.node,        row.hostname,      winner.snapshot,
+                winner.taken_at, winner.lacks_base, change.epoch};
+    if (row.failure.kind == Fault::replaced) former.snapshot = 0;
+    if (const auto node = draft.node(row.node); node && !node->has_left())
+      row.copies.push_back(former);
+    row.node = other->id;
+    row.hostname = other->description.hostname;
+    row.move_to = {};
+    row.catch_ups = 0;
+  }
+
+  Status hand_over() const {
+    if (change.job == JobKind::promote) {
+      if (!may_be_promoted(draft, set))
+        return fail(ErrorKind::conflict,
+                    set.latest().hostname + " is back, so nothing was promoted");
+      planner::displace_users(draft, lease(), ids, now);
+    } else {
+      const store::Row<model::VolumeLease> stop = draft.get(set.latest().lease);
+      if (!stop || !planner::lease_wait_reason(draft, *stop).empty())
+        return fail(ErrorKind::conflict, "its tasks may have run again meanwhile");
+      SKEP_TRY(check_move(draft, set, change.node));
+    }
+    planner::hand_over_volumes(draft, lease(), *other);
+    return {};
+  }
+
+  Status end() const {
+    if (!change.failure && (change.job == JobKind::switch_over || change.job == JobKind::promote))
+      SKEP_TRY(hand_over());
+    edit([&](Standby& row) {
+      draft.erase(std::exchange(row.lease, {}));
+      ++row.epoch;
+      row.ended_at = now;
+      if (change.failure) return note_failure(row);
+      switch (change.job) {
+        case JobKind::check:
+          note_driver(row);
+          break;
+        case JobKind::copy:
+          note_copy(row);
+          break;
+        case JobKind::switch_over:
+        case JobKind::promote:
+          swap_roles(row);
+          break;
+        case JobKind::drop:
+          std::erase_if(row.copies,
+                        [&](const StandbyCopy& one) { return one.node == change.node; });
+          return;
+        case JobKind::release:
+          row.driver.reset();
+          break;
+      }
+      row.failure = {};
+      row.failures = 0;
+    });
+    return {};
+  }
+};
+
+}  // namespace
+
+StandbyChange wish_for(const Set& set, model::NodeId node) {
+  StandbyChange change{.kind = StandbyChange::Kind::wish, .node = node};
+  for (const auto& row : set.rows) change.rows.push_back({row->id});
+  return change;
+}
+
+model::FeatureRequest request_for(const StandbyChange& change) {
+  proto::StandbyChange message;
+  codec::encode(change, &message);
+  return {std::string(kRules.name), message.SerializeAsString()};
+}
+
+Status apply_request(store::Draft& draft, std::string_view data, model::IdSource& ids,
+                     model::WallTime now) {
+  proto::StandbyChange message;
+  if (!message.ParseFromString(std::string(data)))
+    return fail(ErrorKind::invalid, "the request about a standby can't be decoded");
+  SKEP_TRY_ASSIGN(const StandbyChange change, codec::decode(message));
+  const store::Row<Standby> first =
+      change.rows.empty() ? nullptr : draft.get(change.rows.front().id);
+  const bool is_wish = change.kind == StandbyChange::Kind::wish;
+  const auto is_same = [&](const store::Row<Standby>& row, const StandbyChange::Row& named) {
+    return row->id == named.id && (is_wish ? !row->retired : row->epoch == named.epoch);
+  };
+  if (!first || !std::ranges::equal(set_of(draft, first).rows, change.rows, is_same))
+    return fail(ErrorKind::conflict, "the standby has changed meanwhile; try again");
+  const Write write{draft, change, set_of(draft, first), ids, now};
+  if (is_wish) return write.wish();
+  const bool needs_other = change.job != JobKind::check && change.job != JobKind::release;
+  if (needs_other && (change.node == first->node ||
+                      (!change.failure && (!write.other || write.other->has_left()))))
+    return fail(ErrorKind::conflict, "the standby's node has left the cluster");
+  return change.kind == StandbyChange::Kind::begin ? write.begin() : write.end();
+}
+
+}  // namespace skep::standby

@@ -1,0 +1,167 @@
+// The rows of a set are found by the tag of their first service.
+// SPDX-License-Identifier: Apache-2.0
+#include "features/standby/rules/sets.hpp"
+
+#include <algorithm>
+
+#include "core/base/units.hpp"
+#include "core/orchestrator/restart.hpp"
+#include "core/planner/volumes/leases.hpp"
+#include "core/scheduler/volume_nodes.hpp"
+#include "core/store/volume_records.hpp"
+#include "core/store/volumes.hpp"
+
+namespace skep::standby {
+
+using model::Standby, model::StandbyCopy;
+
+Result<model::Nanoseconds> period_of(const model::Labels& service_labels) {
+  const auto period = model::parse_duration(model::label_value(service_labels, kStandbyLabel));
+  if (period && *period >= std::chrono::seconds(5) && *period <= std::chrono::hours(24))
+    return period;
+  return fail(ErrorKind::invalid, "label skep.standby: expected a time from 5s to 24h, such as 1m");
+}
+
+const Standby& Set::latest() const {
+  return **std::ranges::max_element(rows, {}, &Standby::begun_at);
+}
+
+std::vector<std::string> Set::names() const {
+  std::vector<std::string> names;
+  for (const auto& row : rows) names.push_back(row->name);
+  return names;
+}
+
+bool Set::is_checked() const {
+  return std::ranges::all_of(rows, [](const auto& row) { return row->driver.has_value(); });
+}
+
+std::optional<StandbyCopy> Set::copy_on(model::NodeId node) const {
+  std::optional<StandbyCopy> all;
+  size_t equal = 0;
+  for (const auto& row : rows) {
+    const auto one = std::ranges::find(row->copies, node, &StandbyCopy::node);
+    if (one == row->copies.end()) continue;
+    if (!all) all = *one;
+    equal += one->snapshot == all->snapshot;
+    all->obsolete |= one->obsolete;
+    all->keep_before = std::max(all->keep_before, one->keep_before);
+    all->failed_at = std::max(all->failed_at, one->failed_at);
+  }
+  if (all && equal < rows.size()) all->snapshot = 0;
+  return all;
+}
+
+std::vector<StandbyCopy> Set::copies() const {
+  std::vector<StandbyCopy> all;
+  for (const auto& row : rows) {
+    for (const StandbyCopy& one : row->copies) {
+      if (std::ranges::count(all, one.node, &StandbyCopy::node) == 0)
+        all.push_back(*copy_on(one.node));
+    }
+  }
+  return all;
+}
+
+std::optional<StandbyCopy> Set::standby() const {
+  std::optional<StandbyCopy> newest;
+  for (const StandbyCopy& one : copies()) {
+    if (!one.obsolete && one.snapshot > (newest ? newest->snapshot : 0)) newest = one;
+  }
+  return newest;
+}
+
+Set set_of(const store::View& view, const store::Row<Standby>& row) {
+  if (row->retired) return {{row}};
+  Set set{view.tagged<Standby>(store::mounted_by_tag(row->services.front()))};
+  std::erase_if(set.rows, [&](const auto& other) {
+    return other->retired || other->node != row->node || other->set != row->set;
+  });
+  std::ranges::sort(set.rows, {}, &Standby::name);
+  return set;
+}
+
+std::vector<Set> sets_in(const store::View& view) {
+  std::vector<Set> sets;
+  view.each<Standby>([&](const store::Row<Standby>& row) {
+    Set set = set_of(view, row);
+    if (set.rows.front()->id == row->id) sets.push_back(std::move(set));
+  });
+  std::ranges::stable_sort(sets, {}, [](const Set& set) { return set.rows.front()->set; });
+  return sets;
+}
+
+bool is_up(const store::View& view, model::NodeId node) {
+  const store::Row<model::Node> row = view.node(node);
+  return row && row->is_ready();
+}
+
+std::string bind_of(const store::View& view, const Set& set) {
+  for (const std::string& name : set.latest().services) {
+    const store::Row<model::Service> service = view.service_by_name(name);
+    const store::Row<model::ServiceSpec> spec = service ? view.spec_of(*service) : nullptr;
+    if (!spec || model::volume_policy(*spec) == model::VolumePolicy::move) continue;
+    const std::vector<std::string> paths = model::data_binds(spec->task, spec->labels);
+    if (!paths.empty()) return paths.front();
+  }
+  return {};
+}
+
+bool may_be_promoted(const store::View& view, const Set& set) {
+  const Standby& row = set.latest();
+  return store::is_silent(view, row.node) || (row.failure && row.failure.node == row.node);
+}
+
+bool is_allowed(const store::View& view, const Set& set, model::NodeId id) {
+  const store::Row<model::Node> node = view.node(id);
+  if (!node || node->spec.availability != model::NodeAvailability::active) return false;
+  return std::ranges::all_of(set.latest().services, [&](const std::string& name) {
+    const store::Row<model::Service> service = view.service_by_name(name);
+    if (!service) return true;
+    const store::Row<model::ServiceSpec> spec = view.spec_of(*service);
+    return model::matches_all(
+        scheduler::demand_of(view, *spec, {service->id, service->spec_version}).constraints, *node);
+  });
+}
+
+Status check_candidate(const store::View& view, const Set& set,
+                       const store::Row<model::Node>& node) {
+  const auto refuse = [&](const std::string& why) {
+    return fail(ErrorKind::conflict, node->shown_name() + " can't take it: " + why);
+  };
+  if (!scheduler::takes_tasks(*node)) return refuse(scheduler::obstacle_at(node, "it isn't ready"));
+  for (const store::Row<Standby>& row : set.rows) {
+    const auto record = view.get(model::record_id(node->id, row->name));
+    const auto own = std::ranges::find(row->copies, node->id, &StandbyCopy::node);
+    if (record && record->state != model::VolumeRecord::State::gone)
+      return refuse("it has another volume " + row->name);
+    if (own == row->copies.end() ? store::nodes_with_copy(view, row->name).contains(node->id)
+                                 : own->obsolete)
+      return refuse("it has another copy of a volume " + row->name);
+  }
+  for (const std::string& name : set.latest().services) {
+    if (const auto service = view.service_by_name(name))
+      SKEP_TRY(planner::check_can_run(view, *service, node));
+  }
+  return {};
+}
+
+Status check_move(const store::View& view, const Set& set, model::NodeId to) {
+  const store::Row<model::Node> node = view.node(to);
+  if (!node) return fail(ErrorKind::not_found, "node " + to.str() + " not found");
+  if (const std::string path = bind_of(view, set); !path.empty())
+    return fail(ErrorKind::conflict,
+                "it also has data in " + path + "; mount that read-only, or make it a volume");
+  SKEP_TRY(check_candidate(view, set, node));
+  const std::vector<std::string> own = set.names();
+  SKEP_TRY_ASSIGN(const auto names,
+                  planner::volumes_to_move(view, own.front(), set.latest().node, to));
+  for (const std::string& name : names) {
+    if (std::ranges::count(own, name) == 0 && view.get(model::record_id(set.latest().node, name)))
+      return fail(ErrorKind::conflict,
+                  "its volume " + name + " has no standby yet; try again in a moment");
+  }
+  return {};
+}
+
+}  // namespace skep::standby

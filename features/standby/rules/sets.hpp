@@ -1,0 +1,56 @@
+// Reads the standby rows (core/model/standby.hpp) as *sets*: the volumes that are copied and moved as one.
+// Pure; any thread.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "core/base/result.hpp"
+#include "core/store/view.hpp"
+
+namespace skep::standby {
+
+// Service label: Keeps a copy of each replica's local volumes on a second node, at most this far behind.
+// It may be from 5s to 24h. A drain then takes the replica there, and so does `skep standby promote`
+// after a crash.
+// Example: skep.standby=1m
+inline constexpr std::string_view kStandbyLabel = "skep.standby";
+
+// The value of kStandbyLabel. Errors: invalid, also if the label is missing.
+Result<model::Nanoseconds> period_of(const model::Labels& service_labels);
+
+using JobKind = model::StandbyChange::Job;
+
+struct Set {
+  std::vector<store::Row<model::Standby>> rows;  // by name; never empty. A retired row is alone
+
+  // The row that a job has changed last. It has what all have in common.
+  const model::Standby& latest() const;
+  std::vector<std::string> names() const;
+  // Whether its node has said of each volume that it can send it.
+  bool is_checked() const;
+  // One for each node that a row lists. It has a snapshot only if it is *whole*: all volumes have the same.
+  std::vector<model::StandbyCopy> copies() const;
+  std::optional<model::StandbyCopy> copy_on(model::NodeId node) const;
+  // The newest whole copy that isn't obsolete.
+  std::optional<model::StandbyCopy> standby() const;
+};
+
+Set set_of(const store::View& view, const store::Row<model::Standby>& row);
+// Reads all rows. The sets are sorted by their names.
+std::vector<Set> sets_in(const store::View& view);
+
+// Whether the node exists, and is ready.
+bool is_up(const store::View& view, model::NodeId node);
+// A bind mount that ties one of the set's replicas to their node, or "".
+std::string bind_of(const store::View& view, const Set& set);
+// Whether the set's node can't serve its data: it is down, or has failed the last job.
+bool may_be_promoted(const store::View& view, const Set& set);
+
+// Whether the set's services are meant to run on the node, even if it is down or full now.
+bool is_allowed(const store::View& view, const Set& set, model::NodeId node);
+// Checks that the node could get a copy now, and could run the set's services. Errors: conflict.
+Status check_candidate(const store::View& view, const Set& set,
+                       const store::Row<model::Node>& node);
+// The same, and that no data would stay behind if the set moved there. Reads all volume claims.
+Status check_move(const store::View& view, const Set& set, model::NodeId to);
+
+}  // namespace skep::standby

@@ -1,0 +1,140 @@
+// A set has at most one problem: the one that a person should mend first.
+// SPDX-License-Identifier: Apache-2.0
+#include "features/standby/rules/standing.hpp"
+
+#include <fmt/core.h>
+
+#include "core/base/units.hpp"
+#include "core/store/volumes.hpp"
+#include "features/standby/rules/jobs.hpp"
+
+namespace skep::standby {
+namespace {
+
+using State = Standing::State;
+using Fault = model::StandbyFailure::Kind;
+
+constexpr std::chrono::seconds kLateness{10};  // that one failed job or a new leader may cause
+
+struct Assessment {
+  const store::View& view;
+  const Set& set;
+  const model::WallTime now;
+  const model::Standby& row = set.latest();
+  Standing standing{.copy = set.standby()};
+
+  void report(State state, const std::string& what, const std::string& why,
+              const std::string& command = "") {
+    standing.state = state;
+    standing.problem = {.subject = {"volume", set.rows.front()->id.str(), row.set},
+                        .what = what,
+                        .why = why,
+                        .command = command};
+  }
+
+  // A node that is down explains the problem. One that is rebooting ends it.
+  void blame(model::NodeId id) {
+    const store::Row<model::Node> node = view.node(id);
+    if (node && node->is_down()) standing.problem->caused_by = id;
+    if (node && (node->is_shutting_down() || node->status.away_until > now))
+      standing.problem.reset();
+  }
+
+  std::string failure_text() const {
+    const store::Row<model::Node> node = view.node(row.failure.node);
+    return (node ? "on " + node->shown_name() + ": " : "") + row.failure.text;
+  }
+
+  void report_loss(State state, const std::string& what, const std::string& otherwise) {
+    const std::string promote = "skep standby promote " + row.set;
+    if (standing.copy) {
+      report(state,
+             fmt::format("{}; its standby copy on {} lacks the last {}", what,
+                         standing.copy->hostname, age_text(standing.age)),
+             fmt::format("`{}` goes on from that copy; otherwise {}", promote, otherwise), promote);
+    } else {
+      report(state, what + ", and it has no standby copy", otherwise + ", or restore a backup");
+    }
+    if (view.service_by_name(row.services.front()))
+      standing.problem->level = status::Level::critical;
+  }
+
+  void assess_copy() {
+    // The loser of a promotion counts as a standby only after its first new copy.
+    const model::NodeId loser =
+        standing.copy && standing.copy->keep_before != 0 ? standing.copy->node : model::NodeId();
+    if (loser) standing.copy.reset();
+    const bool is_late = standing.copy && standing.age > row.period + kLateness;
+    if (standing.copy && !is_late) return;
+    const Result<model::NodeId> target = choose_target(view, set, now);
+    const std::string why = !target ? target.error().message : row.failure ? failure_text() : "";
+    if (is_late) {
+      report(
+          State::behind,
+          fmt::format("the standby copy of {} on {} is {} behind", row.set, standing.copy->hostname,
+                      age_text(standing.age)),
+          why.empty()
+              ? "it is written faster than it can be copied; use a faster link or a longer period"
+              : why);
+      blame(standing.copy->node);
+    } else if (why.empty()) {
+      standing.state = State::copying;
+    } else {
+      report(State::none, row.set + " has no standby copy", why);
+      blame(loser);
+    }
+  }
+
+  void assess_move() {
+    if (!row.move_to && !view.node(row.node)->is_drained()) return;
+    const Status can_move = row.move_to ? check_move(view, set, row.move_to)
+                                        : choose_refuge(view, set).map([](auto) {});
+    if (!can_move || row.failure) {
+      report(standing.state, row.set + " can't leave " + row.hostname,
+             can_move ? failure_text() : can_move.error().message);
+    } else {
+      standing.state = State::moving;
+    }
+  }
+
+  Standing run() {
+    const store::Row<model::Node> node = view.node(row.node);
+    const model::WallTime until = node && node->status.down_since ? node->status.down_since : now;
+    if (standing.copy)
+      standing.age = std::max<model::Nanoseconds>(until - standing.copy->taken_at, {});
+    const std::string convert = "skep standby convert " + row.set;
+    if (store::is_silent(view, row.node)) {
+      report_loss(State::down,
+                  "the data of " + row.set + " is on " + row.hostname +
+                      (node && !node->has_left() ? ", which is down" : ", which has left"),
+                  "bring that node back");
+      blame(row.node);
+    } else if (row.failure.kind == Fault::replaced) {
+      report_loss(State::replaced, row.set + " has lost its data on " + row.hostname,
+                  "remove the label skep.standby and add it again");
+    } else if (row.failure.kind == Fault::unconverted && !set.is_checked()) {
+      report(State::unconverted, row.set + " has no standby copy",
+             row.failure.text + "; `" + convert + "` mends that, and stops the service meanwhile",
+             convert);
+    } else {
+      assess_copy();
+      if (!standing.problem) assess_move();
+      if (const std::string path = bind_of(view, set); !path.empty() && !standing.problem)
+        report(standing.state, row.set + " also has data in " + path + ", which has no standby",
+               "it can't start on another node; mount that read-only, or make it a volume");
+    }
+    return standing;
+  }
+};
+
+}  // namespace
+
+Standing standing_of(const store::View& view, const Set& set, model::WallTime now) {
+  return Assessment{view, set, now}.run();
+}
+
+std::string age_text(model::Nanoseconds age) {
+  return model::format_duration(std::chrono::ceil<std::chrono::seconds>(age));
+}
+
+}  // namespace skep::standby

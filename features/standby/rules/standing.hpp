@@ -1,0 +1,37 @@
+// How a set is doing, for `skep standby ls`, the status, the page and the metrics. Pure; any thread.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "core/status/status.hpp"
+#include "features/standby/rules/sets.hpp"
+
+namespace skep::standby {
+
+struct Standing {
+  enum class State : uint8_t {
+    ok,
+    copying,      // the first copy is on its way
+    moving,       // to another node
+    behind,       // by more than its period
+    none,         // there is no copy, and something keeps it so
+    unconverted,  // a volume's driver can't send it
+    replaced,     // a volume is gone from its node
+    down,         // its node is
+  };
+  State state = State::ok;
+  std::optional<model::StandbyCopy>
+      copy{};  // Set::standby(), unless that has to catch up after a promotion
+  // Of `copy`. It stops growing when the set's node is marked as down, so it is what a promotion loses.
+  model::Nanoseconds age{};
+  std::optional<status::Problem> problem{};
+};
+inline constexpr std::array<std::string_view, 8> kStateNames = {
+    "ok", "copying", "moving", "behind", "none", "unconverted", "replaced", "down"};
+
+// Requires: the set isn't retired.
+Standing standing_of(const store::View& view, const Set& set, model::WallTime now);
+
+// Rounds up to whole seconds, so that no copy looks younger than it is: "1m5s".
+std::string age_text(model::Nanoseconds age);
+
+}  // namespace skep::standby
