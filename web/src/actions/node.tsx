@@ -7,10 +7,11 @@ import type { Inspected, Node, NodeSpec, Service, ServiceSpec } from "../api/typ
 import { count, naturally, shell } from "../format";
 import { isWanted, taskName } from "../model";
 import { Failure, Loaded } from "../parts/basics";
+import type { Standby } from "../views/standbys";
 import type { Action } from "./dialog";
 
 const TASKS_NAMED = 8;
-const FATES = { pin: "stay down until this node is active again", move: "start elsewhere without the data" };
+const FATES = { standby: "switch to the standby copy, and lose nothing", pin: "stay down until this node is active again", move: "start elsewhere without the data" };
 
 const othersThan = (node: Node) => [...cluster.nodes.values()].filter((other) => other.ID !== node.ID);
 
@@ -26,6 +27,7 @@ const some = (names: string[]) =>
 function LocalVolumes({ node }: { node: Node }) {
   const claims = useGet<{ Volume: string; Node: string; User: string }[]>("/skep/v1/volume-nodes");
   const labelled = useGet<Inspected<ServiceSpec>[]>(`/services?${filters({ label: ["skep.volumes"] })}`);
+  const standbys = useGet<Standby[]>("/skep/v1/standbys");
   const serviceOf = new Map(
     tasksOf(node.ID)
       .filter(isWanted)
@@ -35,6 +37,8 @@ function LocalVolumes({ node }: { node: Node }) {
     const isOwner = ({ Name }: Service) => Name === user.slice(0, user.lastIndexOf("."));
     const service = knowsTasks() ? serviceOf.get(user) : [...cluster.services.values()].find(isOwner);
     if (!service) return undefined;
+    const standby = standbys.data!.find(({ Node, Services }) => Node === node.ID && Services.includes(service.Name));
+    if (standby) return standby.Copy && !standby.Problem ? "standby" : "pin";
     const label = labelled.data!.find(({ ID }) => ID === service.ID)?.Spec.Labels?.["skep.volumes"];
     if (label === "share") return "pin";
     return label ?? (service.Mode === "replicated" && service.Desired === 1 ? "pin" : "move");
@@ -42,9 +46,10 @@ function LocalVolumes({ node }: { node: Node }) {
   function warning([policy, fate]: [string, string]) {
     const here = claims.data!.filter(({ Node, User }) => Node === node.ID && policyOf(User) === policy);
     const names = some(here.map(({ User, Volume }) => `${User} (volume ${Volume})`));
-    return <Failure error={names && `${names} will ${fate}`} />;
+    const text = names && `${names} will ${fate}`;
+    return policy === "standby" ? text && <p>{text}.</p> : <Failure error={text} />;
   }
-  const answer = { data: claims.data && labelled.data, error: claims.error ?? labelled.error };
+  const answer = { data: claims.data && labelled.data && standbys.data, error: claims.error ?? labelled.error ?? standbys.error };
   return <Loaded answer={answer}>{() => Object.entries(FATES).map(warning)}</Loaded>;
 }
 

@@ -7,6 +7,7 @@ import { ago, byName, printable } from "../format";
 import { Badge, Empty, Heading, Loaded, Section } from "../parts/basics";
 import { EachNode, useNodeGet } from "../parts/each_node";
 import { Table } from "../parts/lists";
+import { Standbys } from "./standbys";
 
 type Attachment = { Node: string; State: string; Error?: string; WaitsFor?: string; Users?: string[] };
 type Volume = {
@@ -86,6 +87,7 @@ export const Volumes = () => (
     <Loaded answer={useGet<{ Volumes: Volume[] }>("/volumes", { version: cluster.listsVersion })}>
       {({ Volumes }) => <ClusterVolumes volumes={Volumes.filter((volume) => volume.ClusterVolume)} />}
     </Loaded>
+    <Standbys />
     <EachNode Part={NodeVolumes} />
   </>
 );

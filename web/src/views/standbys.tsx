@@ -1,0 +1,77 @@
+// The standby copies of local volumes, and the button that promotes one after a crash.
+// SPDX-License-Identifier: Apache-2.0
+import { useState } from "preact/hooks";
+import { Confirm } from "../actions/dialog";
+import { call } from "../api/client";
+import { cluster } from "../api/cluster";
+import { useGet } from "../api/hooks";
+import { clock, duration, printable, shell } from "../format";
+import { Badge, Failure, Section } from "../parts/basics";
+import { Table } from "../parts/lists";
+
+/** An element of GET /skep/v1/standbys. Durations are nanoseconds. */
+export type Standby = {
+  ID: string;
+  Name: string;
+  Volumes: string[];
+  Services: string[];
+  Node: string;
+  Hostname: string;
+  State: string;
+  Problem: string;
+  CanPromote: boolean;
+  Copy: { Node: string; Hostname: string; TakenAt: string; Age: number } | null;
+};
+
+const ageOf = ({ Copy }: Standby) => duration(Math.ceil(Copy!.Age / 1e9) * 1000);
+
+function Promote({ standby, onClose }: { standby: Standby; onClose(): void }) {
+  const { ID, Name, Hostname, Copy } = standby;
+  return (
+    <Confirm
+      verb="Promote"
+      name={Name}
+      role="admin"
+      destroys
+      command={shell("skep", "standby", "promote", Name)}
+      send={() => call("POST", `/skep/v1/standbys/${ID}/promote?to=${Copy!.Node}`).then(() => {})}
+      onClose={onClose}
+    >
+      <p>
+        {Name} will start on {printable(Copy!.Hostname)}, from its copy of {clock(Copy!.TakenAt)}. It will lack the last {ageOf(standby)} before {printable(Hostname)} failed.
+      </p>
+      <p>If {printable(Hostname)} is only cut off, {Name} may still run there until it returns. Its data is kept as a spare volume.</p>
+    </Confirm>
+  );
+}
+
+/** Shows nothing while no service has the label skep.standby. */
+export function Standbys() {
+  const [promoting, setPromoting] = useState<Standby>();
+  const [closed, setClosed] = useState(0);
+  const version = `${cluster.listsVersion} ${cluster.status.Problems.length} ${closed}`;
+  const { data, error } = useGet<Standby[]>("/skep/v1/standbys", { version, poll: true });
+  if (!data?.length) return <Failure error={error} />;
+  return (
+    <Section title="Standby copies">
+      <Table
+        rows={data}
+        id={({ ID }) => ID}
+        empty={null}
+        columns={{
+          Replica: ({ Name }) => Name,
+          Volumes: ({ Volumes }) => Volumes.join(", "),
+          Node: ({ Hostname }) => printable(Hostname),
+          Standby: (one) => one.Copy && `${printable(one.Copy.Hostname)}, ${ageOf(one)} behind`,
+          State: (one) => (
+            <>
+              <Badge tone={one.Problem ? "warning" : "ok"} text={one.State} /> {printable(one.Problem)}{" "}
+              {one.CanPromote && <button class="danger" onClick={() => setPromoting(one)}>Promote</button>}
+            </>
+          ),
+        }}
+      />
+      {promoting && <Promote standby={promoting} onClose={() => (setPromoting(undefined), setClosed(closed + 1))} />}
+    </Section>
+  );
+}
