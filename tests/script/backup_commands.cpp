@@ -17,6 +17,11 @@
 //   backup [VOLUME]                   the reading of VOLUME fails
 //   restore KEY=VALUE...              from the last backup. Keys: stack, volume, as, substitute
 //                                     (OLD:NEW), allow-empty, fails (a volume that can't be filled)
+//   write NAME                        its containers write, even on a node that is down
+//   jobs [N]                          the leader runs the standbys' jobs, or stalls after N actions
+//   resume                            the stalled jobs go on
+//   switch NAME N | promote NAME      as `skep standby`, for the replica NAME; also `convert NAME`
+//   standbys | wait MINUTES           shows them; lets time pass
 //
 // A command that changes something answers with the tasks that have started, and what they found.
 // SPDX-License-Identifier: Apache-2.0
@@ -26,8 +31,10 @@
 #include "core/status/status.hpp"
 #include "core/store/volume_records.hpp"
 #include "features/backup/rules/state.hpp"
+#include "features/standby/rules/standing.hpp"
 #include "tests/script/transcript.hpp"
 #include "tests/sim/data/machines.hpp"
+#include "tests/sim/data/standbys.hpp"
 
 namespace skep::script {
 namespace {
@@ -66,7 +73,9 @@ class BackupScript {
   }
 
   std::string begin(size_t nodes) {
-    machines_.emplace(nodes);
+    standbys_.emplace(machines_.emplace(nodes)).trace = [this](const std::string& text) {
+      say(text);
+    };
     machines_->on_mount = [this](const model::Task& task, const model::Mount&,
                                  const sim::Place& place) {
       say(fmt::format("{}{} starts with {} {}", task.service_name,
@@ -96,6 +105,9 @@ class BackupScript {
     if (verb == "move") return machines_->move(place(), world().node(index(3))).map([](auto) {});
     if (verb == "rm" || verb == "forget") return machines_->remove(place(), verb == "forget");
     if (verb == "restore") return restore(words);
+    if (verb == "switch") return standbys_->wish(set_named(words.at(1)), world().node(index(2)));
+    if (verb == "promote")
+      return standbys_->promote(set_named(words.at(1))).map([&] { run_jobs(words, 2); });
     const std::map<std::string, std::function<void()>> others = {
         {"fail", [&] { fail_tasks(service()); }},
         {"lose", [&] { world().lose(index(1)); }},
@@ -105,10 +117,16 @@ class BackupScript {
         {"delete", [&] { machines_->disks.erase(place()); }},
         {"new-cluster", [&] { machines_->replace_cluster(index(1) + 1, words.at(2)); }},
         {"backup", [&] { back_up(words.size() > 1 ? words[1] : ""); }},
+        {"write", [&] { write_as(words.at(1)); }},
+        {"jobs", [&] { run_jobs(words, 1); }},
+        {"resume", [&] { standbys_->resume(), run_jobs(words, 1); }},
+        {"convert", [&] { convert(set_named(words.at(1))); }},
+        {"standbys", [&] { show_standbys(); }},
+        {"wait", [&] { world().pass(std::chrono::minutes(index(1) + 1)); }},
         {"record", [&] { show_record(); }},
         {"disks", [&] { show_disks(); }},
         {"plan", [&] { show_plan(); }},
-        {"status", [&] { show_status(); }}};
+        {"status", [&] { show_status("backups"); }}};
     if (!others.contains(verb)) return fail(ErrorKind::invalid, "no such command");
     others.at(verb)();
     return {};
@@ -137,6 +155,42 @@ class BackupScript {
     }
     if (const auto old = view().service_by_name(spec.name)) return world().update(old->id, spec);
     return world().add_service(spec).map([](auto) {});
+  }
+
+  standby::Set set_named(const std::string& name) const {
+    return standby::set_of(view(), view().first<model::Standby>([&](const auto& row) {
+      return row.set == name && !row.retired;
+    }));
+  }
+
+  void write_as(const std::string& service) {
+    for (const auto& [id, container] : machines_->containers) {
+      if (container.task.service_name == service) machines_->write_data(id);
+    }
+  }
+
+  // `words` may have the number of actions at `at`.
+  void run_jobs(const Words& words, size_t at) {
+    for (size_t left = words.size() > at ? std::stoul(words[at]) : 100;
+         left > 0 && standbys_->step(); --left)
+      machines_->obey();
+    standbys_->abandon();
+  }
+
+  void convert(const standby::Set& set) {
+    for (const auto& row : set.rows) machines_->extras[{row->node, row->name}].can_send = true;
+  }
+
+  void show_standbys() {
+    for (const standby::Set& set : standby::sets_in(view())) {
+      if (set.latest().retired) continue;
+      const standby::Standing standing = standby::standing_of(view(), set, world().now());
+      say(fmt::format("{} ({}) on {}{}: {}", set.latest().set, model::join(set.names(), " "),
+                      set.latest().hostname,
+                      standing.copy ? ", standby on " + standing.copy->hostname : "",
+                      standby::kStateNames[static_cast<size_t>(standing.state)]));
+    }
+    show_status("standbys");
   }
 
   void fail_tasks(model::ServiceId service) {
@@ -193,7 +247,7 @@ class BackupScript {
 
   void show_disks() {
     for (const auto& [place, tokens] : machines_->disks)
-      say(text_of(place) + " " + tokens_text(tokens));
+      say(text_of(place) + (machines_->is_copy(place) ? " is a copy" : " " + tokens_text(tokens)));
   }
 
   void show_plan() {
@@ -209,14 +263,15 @@ class BackupScript {
     }
   }
 
-  void show_status() {
+  void show_status(std::string_view check) {
     for (const status::Problem& one :
          status::assess(view(), {world().now(), world().node(0)}).problems) {
-      if (status::check_name(one.check) == "backups") say(one.what + ": " + one.why);
+      if (status::check_name(one.check) == check) say(one.what + ": " + one.why);
     }
   }
 
   std::optional<sim::Machines> machines_;
+  std::optional<sim::Standbys> standbys_;
   std::string output_;
 };
 

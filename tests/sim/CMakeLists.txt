@@ -18,7 +18,7 @@ target_link_libraries(skep_sim_updates PRIVATE planner_world)
 skep_warnings(skep_sim_updates)
 
 # The same with disks and a repository, for the rules of volumes and backups.
-skep_library(data_machines SOURCES data/machines.cpp LINK planner_world)
+skep_library(data_machines SOURCES data/machines.cpp data/standbys.cpp LINK planner_world)
 add_executable(skep_sim_data data/main.cpp)
 target_link_libraries(skep_sim_data PRIVATE data_machines planner_world)
 skep_warnings(skep_sim_data)

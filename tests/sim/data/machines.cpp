@@ -8,6 +8,7 @@
 #include "core/requests/stack_requests.hpp"
 #include "core/requests/volume_requests.hpp"
 #include "core/rules/local_volumes.hpp"
+#include "core/rules/mounts.hpp"
 #include "core/rules/project_folders.hpp"
 #include "core/store/volumes.hpp"
 
@@ -101,21 +102,59 @@ void Machines::start(const model::Task& task) {
   };
   if (task.awaits_expected_volumes && std::ranges::any_of(task.expected_volumes, is_missing))
     return;
+  if (std::ranges::any_of(mounts, [&](const auto& one) { return is_copy(one.second); })) return;
+  containers[task.id] = {task, mounts};
   for (const auto& [mount, place] : mounts) {
-    if (disks.try_emplace(place).second && on_create) on_create(place);
+    if (disks.try_emplace(place).second) {
+      extras[place] = {.can_send =
+                           !task.volume_driver.empty() && !(mount.volume && mount.volume->driver)};
+      if (on_create) on_create(place);
+    }
+    extras[place].mark.role = model::VolumeMark::Role::live;
     if (on_mount) on_mount(task, mount, place);
     if (model::is_observed(mount) && disks[place].empty() && !writes_to_folder()) continue;
-    disks[place].insert(++last_token_);
+    add_token(place);
     if (on_write) on_write(task, mount, place);
   }
   world_->report_status(task, status);
+}
+
+void Machines::add_token(const Place& place) {
+  disks[place].insert(written_at.size());
+  written_at.push_back(world_->now());
+}
+
+void Machines::write_data(model::TaskId id) {
+  const Container& container = containers.at(id);
+  for (const auto& [mount, place] : container.mounts) {
+    if (model::is_observed(mount) || !disks.contains(place)) continue;
+    add_token(place);
+    // Nothing is promised about what a container writes after its replica has been taken elsewhere.
+    const store::Row<model::VolumeClaim> claim =
+        view().get(model::claim_id(container.task, place.name));
+    if (on_write && claim && claim->node == place.node &&
+        view().get(model::record_id(place.node, place.name)))
+      on_write(container.task, mount, place);
+  }
+}
+
+bool Machines::is_mounted(const Place& place) const {
+  return std::ranges::any_of(containers, [&](const auto& one) {
+    return std::ranges::any_of(one.second.mounts,
+                               [&](const auto& mount) { return mount.second == place; });
+  });
+}
+
+bool Machines::is_copy(const Place& place) const {
+  return disks.contains(place) && extras.contains(place) &&
+         extras.at(place).mark.role == model::VolumeMark::Role::copy;
 }
 
 void Machines::write_to_folder(const model::Task& task) {
   const store::Row<model::ServiceSpec> spec = view().spec_of(task);
   for (const model::Mount& mount : spec->task.container.mounts) {
     if (!model::is_observed(mount)) continue;
-    disks[{task.node, mount.source}].insert(++last_token_);
+    add_token({task.node, mount.source});
     if (on_write) on_write(task, mount, {task.node, mount.source});
   }
 }
@@ -150,6 +189,11 @@ void Machines::obey() {
       if (runs) status.unwritten_folders = unwritten_folders(*task);
       if (status != task->status) world_->report_status(*task, status);
     }
+    std::erase_if(containers, [&](const auto& one) {
+      const store::Row<model::Task> task = view().task(one.first);
+      const store::Row<model::Node> node = view().node(one.second.task.node);
+      return !node || (!node->is_down() && (!task || task->ended()));
+    });
   }
 }
 
@@ -173,12 +217,14 @@ void Machines::with_users_stopped(const Place& place, model::NodeId moved_to,
 
 Result<std::vector<std::string>> Machines::move(const Place& from, model::NodeId to) {
   SKEP_TRY_ASSIGN(const auto names, planner::volumes_to_move(view(), from.name, from.node, to));
+  SKEP_TRY(planner::check_no_copies(view(), names, *view().node(to)));
   for (const std::string& name : names) {
     if (disks.contains({to, name})) return fail(ErrorKind::conflict, "it has data there");
   }
   with_users_stopped(from, to, names, [&] {
     for (const std::string& name : names) {
       if (auto data = disks.extract({from.node, name})) disks[{to, name}] = data.mapped();
+      extras[{to, name}] = {.can_send = extras[{from.node, name}].can_send};
     }
   });
   return names;
@@ -253,10 +299,12 @@ Result<backup::RestorePlan> Machines::restore(const StoredBackup& from, backup::
   const std::vector<backup::Target> targets = plan.targets;
   for (const backup::Target& target : targets) {
     const backup::Entry& entry = from.manifest.entries[target.entry];
-    if (fails(target.name)) {
+    if (fails(target.name) || is_copy(place_of(target))) {
       wish.failed.push_back(target.entry);
       continue;
     }
+    if (!disks.contains(place_of(target)))
+      extras[place_of(target)] = {.can_send = target.driver.name == model::kSnapshotVolumeDriver};
     disks[place_of(target)] = tokens_of(entry);
     model::VolumeNews filled{model::VolumeNews::Kind::filled,
                              {.name = target.name, .node = target.node, .labels = target.labels}};

@@ -45,6 +45,11 @@ class Machines {
   void obey();
   // The program of a running task writes to its project folder. Its node sees that in obey().
   void write_to_folder(const model::Task& task);
+  // A container writes to all its volumes, even if its node is cut off from the managers.
+  void write_data(model::TaskId container);
+  bool is_mounted(const Place& place) const;
+  // Whether the volume is a standby copy, which nobody can mount or fill.
+  bool is_copy(const Place& place) const;
   // Lets all grace periods and updates pass.
   void settle();
   // Adds a node, or brings the node `index` back.
@@ -70,6 +75,19 @@ class Machines {
   static Place place_of(const backup::Target& target);
 
   std::map<Place, Tokens> disks;
+  // What a volume has besides its files. An entry counts only while `disks` has its place.
+  struct Extras {
+    bool can_send = false;
+    model::VolumeMark mark{};
+    std::map<std::string, Tokens> snapshots{};
+  };
+  std::map<Place, Extras> extras;
+  struct Container {
+    model::Task task;
+    std::vector<std::pair<model::Mount, Place>> mounts;
+  };
+  std::map<model::TaskId, Container> containers;   // that run
+  std::vector<model::WallTime> written_at = {{}};  // by token
   std::vector<StoredBackup> backups;
   // Called when a task starts, for each of its mounts, before and after it has written its token.
   std::function<void(const model::Task&, const model::Mount&, const Place&)> on_mount, on_write;
@@ -80,6 +98,7 @@ class Machines {
 
  private:
   void start(const model::Task& task);
+  void add_token(const Place& place);
   std::vector<std::string> unwritten_folders(const model::Task& task);
   backup::Outcome read(const backup::Step& step, const Fails& fails);
   void with_users_stopped(const Place& place, model::NodeId moved_to,
@@ -88,7 +107,6 @@ class Machines {
   std::unique_ptr<test::World> world_;
   std::map<std::string, Tokens> snapshots_;
   uint64_t clusters_ = 0;
-  uint64_t last_token_ = 0;
 };
 
 }  // namespace skep::sim

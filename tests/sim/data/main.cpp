@@ -8,6 +8,13 @@
 //      restore, those are the tokens that it had when the backup was made.
 //   3. A restore that leaves nothing out puts all tokens of the backup somewhere.
 //   4. A replica whose only mount is a folder to which nobody has ever written doesn't wait for a node.
+//
+// Each seed has a second day, on which most services have a standby. Containers then go on writing while their
+// node is cut off, leaders stall in the middle of a job, and requests are lost or late. A switch changes none of the
+// promises above, and a promotion gives up only the tokens that are newer than the age which skep showed. Also:
+//
+//   5. No job deletes the last volume that has a token, or replaces the files of a live volume.
+//   6. When the faults end, each standby catches up or says why it can't.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/core.h>
 
@@ -23,7 +30,9 @@
 #include "core/scheduler/outages.hpp"
 #include "core/store/volume_records.hpp"
 #include "core/store/volumes.hpp"
+#include "features/standby/rules/standing.hpp"
 #include "tests/sim/data/machines.hpp"
+#include "tests/sim/data/standbys.hpp"
 #include "tests/sim/random.hpp"
 
 namespace skep::sim {
@@ -33,6 +42,8 @@ constexpr int kSteps = 40;
 constexpr size_t kServicesMax = 3, kNodesMax = 6;
 constexpr const char* kKinds[] = {"named",  "anonymous", "by-slot", "by-node", "bind",  "device",
                                   "plugin", "nfs",       "cloud",   "folder",  "folder"};
+constexpr const char* kStandbyKinds[] = {"named",   "by-slot",   "by-slot", "anonymous", "named",
+                                         "by-slot", "anonymous", "nfs",     "plugin",    "bind"};
 
 // One mount of one replica.
 struct Use {
@@ -45,6 +56,7 @@ using Promises = std::map<Use, Tokens>;
 
 struct Counts {
   uint64_t complete = 0, partial = 0, whole_restores = 0, other_restores = 0, starts = 0;
+  uint64_t switches = 0, promotions = 0;
 };
 
 Tokens common(const Tokens& a, const Tokens& b) {
@@ -55,8 +67,21 @@ Tokens common(const Tokens& a, const Tokens& b) {
 
 class Day {
  public:
-  Day(uint64_t seed, bool traces, Counts& counts)
-      : random_(seed), traces_(traces), counts_(counts) {
+  enum class Kind : uint8_t { plain, with_standbys };
+
+  Day(uint64_t seed, Kind kind, bool traces, Counts& counts)
+      : random_(seed),
+        has_standbys_(kind == Kind::with_standbys),
+        traces_(traces),
+        counts_(counts) {
+    standbys_.trace = [this](const std::string& text) { trace("  " + text); };
+    standbys_.next_fault = [this] {
+      return static_cast<Standbys::Fault>(
+          random_.per_mille(faults_per_mille_) ? random_.between(1, 4) : 0);
+    };
+    standbys_.steps_before_crash = [this](size_t steps) { return random_.below(steps + 1); };
+    standbys_.on_overwrite = std::bind_front(&Day::check_overwrite, this);
+    standbys_.on_hand_over = std::bind_front(&Day::follow_hand_over, this);
     machines_.on_create = [this](const Place& place) { owed_.erase(place); };
     machines_.writes_to_folder = [this] { return random_.per_mille(150); };
     machines_.on_mount = std::bind_front(&Day::check_start, this);
@@ -80,13 +105,28 @@ class Day {
         {1, &Day::destroy_node},  {2, &Day::give_up},      {1, &Day::delete_on_node},
         {4, &Day::restore_stack}, {2, &Day::lose_cluster}, {1, &Day::elect},
         {3, &Day::edit},          {1, &Day::roll_back},    {1, &Day::write}};
+    constexpr std::pair<int, Step> kStandbyWeights[] = {
+        {4, &Day::deploy},   {14, &Day::write_data}, {6, &Day::switch_over},
+        {10, &Day::promote}, {5, &Day::toggle_node}, {2, &Day::toggle_label},
+        {2, &Day::convert},  {1, &Day::harm_volume}};
     std::vector<Step> steps;
     for (const auto& [weight, step] : kWeights) steps.insert(steps.end(), weight, step);
+    for (const auto& [weight, step] : kStandbyWeights)
+      steps.insert(steps.end(), has_standbys_ ? weight : 0, step);
     for (int done = 0; done < kSteps && !failure_; ++done) {
+      const std::map<Place, Tokens> before =
+          has_standbys_ ? machines_.disks : std::map<Place, Tokens>();
       (this->*steps[random_.below(steps.size())])();
-      machines_.settle();
-      check_free_replicas();
+      for (const auto& [place, tokens] : before) {
+        const auto now = machines_.disks.find(place);
+        if (now == machines_.disks.end() || !std::ranges::includes(now->second, tokens))
+          given_up_.insert(tokens.begin(), tokens.end());
+      }
+      if (has_standbys_) run_jobs();
+      if (!has_standbys_ || random_.per_mille(600)) machines_.settle();
+      if (!has_standbys_) check_free_replicas();
     }
+    if (has_standbys_ && !failure_) check_recovery();
     return failure_;
   }
 
@@ -211,6 +251,162 @@ class Day {
       std::erase_if(one.second, [&](uint64_t token) { return tokens.contains(token); });
   }
 
+  // --- standbys
+
+  void check_overwrite(const Place& place) {
+    const store::Row<model::Standby> row = store::standby_of(view(), place.node, place.name);
+    check(!row || row->id.str() != machines_.extras[place].mark.standby,
+          "a job overwrites the live volume " + text_of(place));
+    check(!machines_.is_mounted(place), "a job overwrites the mounted volume " + text_of(place));
+    for (const uint64_t token : machines_.is_copy(place) ? Tokens() : machines_.disks[place]) {
+      const auto has_it = [&](const auto& one) {
+        return one.first != place && one.second.contains(token) && !machines_.is_copy(one.first);
+      };
+      check(given_up_.contains(token) || std::ranges::any_of(machines_.disks, has_it),
+            fmt::format("a job deletes token {} of {}", token, text_of(place)));
+    }
+  }
+
+  void follow_hand_over(const standby::Set& before, const model::StandbyChange& job) {
+    const bool is_promotion = job.job == model::StandbyChange::Job::promote;
+    ++(is_promotion ? counts_.promotions : counts_.switches);
+    for (const store::Row<model::Standby>& row : before.rows) {
+      const Place from{row->node, row->name}, to{job.node, row->name};
+      Tokens tokens = owed_[from], lost;
+      for (uint64_t token = 1; is_promotion && token < machines_.written_at.size(); ++token) {
+        // A restore writes tokens that are older than itself.
+        const model::WallTime time = std::max(machines_.written_at[token], filled_at_[from]);
+        if (time >= shown_.at(row->id) && !machines_.disks[to].contains(token) &&
+            (tokens.erase(token) ||
+             (machines_.disks.contains(from) && machines_.disks[from].contains(token))))
+          lost.insert(token);
+      }
+      release(lost);
+      owed_.erase(from);
+      filled_at_[to] = filled_at_[from];
+      owed_[to] = common(tokens, machines_.disks[to]);
+      for (const uint64_t token : tokens)
+        check(owed_[to].contains(token) || given_up_.contains(token),
+              fmt::format("{} lacks token {}", text_of(to), token));
+    }
+  }
+
+  void run_jobs() {
+    faults_per_mille_ = random_.per_mille(300) ? 200 : 0;
+    for (uint64_t left = random_.per_mille(300) ? random_.below(8) : 60;
+         left > 0 && standbys_.step(); --left) {
+      if (random_.per_mille(300)) machines_.obey();
+      if (random_.per_mille(100)) write_data();
+      if (random_.per_mille(faults_per_mille_ / 4)) standbys_.abandon();
+      if (random_.per_mille(50)) standbys_.resume();
+    }
+  }
+
+  void check_recovery() {
+    trace("the faults end");
+    const model::WallTime calm_since = world().now() + std::chrono::minutes(5);
+    faults_per_mille_ = 0;
+    standbys_.resume();
+    for (size_t index = 0; index < world().nodes(); ++index) {
+      if (machines_.node(index) && machines_.node(index)->is_down()) machines_.regain(index);
+    }
+    for (int round = 0; round < 5; ++round) {
+      machines_.settle();
+      world().pass(std::chrono::minutes(5));
+      for (int left = 200; left > 0 && standbys_.step(); --left) machines_.obey();
+    }
+    for (const standby::Set& set : standby::sets_in(view())) {
+      const model::Standby& row = set.latest();
+      check(!row.retired, "the retired standby of " + row.set + " stays");
+      if (row.retired) continue;
+      const standby::Standing standing = standby::standing_of(view(), set, world().now());
+      const bool has_reason =
+          standing.problem && (row.failure || standing.state != standby::Standing::State::behind ||
+                               !standby::choose_target(view(), set, world().now()));
+      check(standing.state == standby::Standing::State::ok || has_reason,
+            row.set + " stays " +
+                std::string(standby::kStateNames[static_cast<size_t>(standing.state)]));
+      check(row.ended_at < calm_since || row.failure.kind != model::StandbyFailure::Kind::other ||
+                row.failure.text.find("with other data") != std::string::npos,
+            row.set + " keeps failing: " + row.failure.text);
+    }
+  }
+
+  std::optional<standby::Set> some_set(
+      const std::function<bool(const standby::Set&)>& fits = nullptr) {
+    std::vector<standby::Set> sets = standby::sets_in(view());
+    std::erase_if(sets, [&](const standby::Set& set) {
+      return set.latest().retired || (fits && !fits(set));
+    });
+    return sets.empty() ? std::nullopt : std::optional(sets[random_.below(sets.size())]);
+  }
+
+  void write_data() {
+    if (machines_.containers.empty()) return;
+    const auto chosen = std::next(machines_.containers.begin(),
+                                  static_cast<long>(random_.below(machines_.containers.size())));
+    trace(fmt::format("write {} as {} on {}", machines_.written_at.size(),
+                      model::task_name(chosen->second.task),
+                      text_of({chosen->second.task.node, ""})));
+    machines_.write_data(chosen->first);
+  }
+
+  void switch_over() {
+    const size_t index = some_node();
+    if (const auto set = some_set())
+      trace(fmt::format("switch {} to {}: {}", set->latest().set,
+                        machines_.node(index)->shown_name(),
+                        test::outcome(standbys_.wish(*set, world().node(index)))));
+  }
+
+  void promote() {
+    if (random_.per_mille(500)) {
+      const auto victim = some_set([&](const standby::Set& one) {
+        return one.latest().node != world().node(0) && standby::is_up(view(), one.latest().node);
+      });
+      if (victim) trace("lose " + victim->latest().hostname);
+      if (victim) world().lose(world().index_of(victim->latest().node));
+    }
+    const auto set =
+        some_set([&](const standby::Set& one) { return standby::may_be_promoted(view(), one); });
+    if (!set) return;
+    const standby::Standing standing = standby::standing_of(view(), *set, world().now());
+    const store::Row<model::Node> node = view().node(set->latest().node);
+    const Status begun = standbys_.promote(*set);
+    trace("promote " + set->latest().set + ": " + test::outcome(begun));
+    for (const auto& row : begun ? set->rows : decltype(set->rows)())
+      shown_[row->id] =
+          (node && node->status.down_since ? node->status.down_since : world().now()) +
+          -standing.age;
+  }
+
+  void toggle_label() {
+    const store::Row<model::Service> service = some_service();
+    if (!service) return;
+    model::ServiceSpec spec = *view().spec_of(*service);
+    if (spec.labels.erase("skep.standby") == 0) spec.labels["skep.standby"] = "1m";
+    trace("toggle the standby of " + spec.name + ": " +
+          test::outcome(world().update(service->id, spec)));
+  }
+
+  void convert() {
+    const auto set = some_set([](const standby::Set& one) { return !one.is_checked(); });
+    for (const auto& row : set ? set->rows : decltype(set->rows)()) {
+      trace("convert " + text_of({row->node, row->name}));
+      machines_.extras[{row->node, row->name}].can_send = true;
+    }
+  }
+
+  // A full disk costs a mounted volume its snapshots. A lost database costs any volume its mark.
+  void harm_volume() {
+    const std::optional<Place> place = some_place(machines_.disks);
+    if (!place || machines_.is_copy(*place) || !machines_.is_mounted(*place)) return;
+    const bool is_full = random_.per_mille(500);
+    trace((is_full ? "delete the snapshots of " : "forget the mark of ") + text_of(*place));
+    if (is_full) machines_.extras[*place].snapshots.clear();
+    if (!is_full) machines_.extras[*place].mark = {};
+  }
+
   // --- the steps
 
   void deploy() {
@@ -227,6 +423,13 @@ class Day {
       std::set<std::string> kinds;
       for (uint64_t left = random_.between(1, 2); left > 0; --left)
         kinds.insert(kKinds[random_.below(std::size(kKinds))]);
+      if (has_standbys_) {
+        kinds = {kStandbyKinds[random_.below(4)],
+                 kStandbyKinds[random_.below(std::size(kStandbyKinds))]};
+        spec.mode = model::Replicated{random_.per_mille(750) ? 1U : 2U};
+        spec.labels["skep.volumes"] = "pin";
+        if (random_.per_mille(850)) spec.labels["skep.standby"] = "1m";
+      }
       for (const std::string& kind : kinds)
         spec.task.container.mounts.push_back(mount_of_kind(kind, name + "_" + kind));
     }
@@ -290,6 +493,9 @@ class Day {
     if (!from || model::names_a_bind(from->name) || store::is_silent(view(), from->node) ||
         !to->is_ready() || to->id == from->node || !owed_.contains(*from))
       return;
+    if (const auto row = store::standby_of(view(), from->node, from->name);
+        row && standby::set_of(view(), row).is_checked())
+      return switch_over();
     const auto moved = machines_.move(*from, to->id);
     trace(fmt::format("move {} to {}: {}", text_of(*from), to->description.hostname,
                       test::outcome(moved)));
@@ -329,7 +535,10 @@ class Day {
     }
   }
 
-  void elect() { world().forget_and_replan(); }
+  void elect() {
+    world().forget_and_replan();
+    standbys_.abandon();
+  }
 
   void toggle_node() {
     const size_t index = some_node();
@@ -450,11 +659,12 @@ class Day {
       for (uint64_t slot = 1; slot <= 3 && target.name.ends_with("_folder"); ++slot)
         unseen_.insert({target.name.substr(0, target.name.find('_')), slot, "/folder"});
       const Tokens& tokens = machines_.tokens_of(from.manifest.entries[target.entry]);
-      const bool is_filled =
-          !failed[&target - plan->targets.data()] && machines_.disks[place] == tokens;
+      const bool is_filled = !failed[&target - plan->targets.data()] && !machines_.is_copy(place) &&
+                             machines_.disks[place] == tokens;
       check(is_filled || !is_whole,
             "a restore that left nothing out didn't fill " + text_of(place));
       if (is_filled) owed_[place] = tokens;
+      if (is_filled) filled_at_[place] = world().now();
       if (is_filled && before.contains(place)) release(before.at(place));
     }
     std::set<std::string> created;
@@ -503,9 +713,15 @@ class Day {
   }
 
   Random random_;
+  bool has_standbys_;
   bool traces_;
   Counts& counts_;
   Machines machines_{3};
+  Standbys standbys_{machines_};
+  uint64_t faults_per_mille_ = 0;
+  Tokens given_up_;  // that the user has deleted, replaced or lost somewhere
+  std::map<model::StandbyId, model::WallTime> shown_;  // a promotion may lose what is newer
+  std::map<Place, model::WallTime> filled_at_;         // by a restore
   std::map<std::string, model::ServiceSpec> specs_;
   std::map<Place, Tokens> owed_;  // what a complete backup must have, even if its disk is gone
   Promises promised_;             // what each replica must find at its next start
@@ -545,15 +761,18 @@ int main(int argc, char** argv) {
   Counts counts;
   for (uint64_t seed = from; seed < from + seeds; ++seed) {
     std::snprintf(seed_line, sizeof seed_line, "again: skep_sim_data %" PRIu64 " --trace\n", seed);
-    if (const auto failure = Day(seed, traces, counts).run()) {
-      fmt::print("{}\n{}", *failure, seed_line);
-      return 1;
+    for (const Day::Kind kind : {Day::Kind::plain, Day::Kind::with_standbys}) {
+      if (traces) fmt::print("--- a new day\n");
+      if (const auto failure = Day(seed, kind, traces, counts).run()) {
+        fmt::print("{}\n{}", *failure, seed_line);
+        return 1;
+      }
     }
   }
   fmt::print(
       "{} seeds from {} on: {} complete and {} partial backups, {} whole and {} other restores, "
-      "{} checked starts\n",
+      "{} checked starts, {} switches, {} promotions\n",
       seeds, from, counts.complete, counts.partial, counts.whole_restores, counts.other_restores,
-      counts.starts);
+      counts.starts, counts.switches, counts.promotions);
   return 0;
 }
