@@ -18,7 +18,7 @@ import shutil
 
 import pytest
 
-pytest.register_assert_rewrite("backups", "chaos", "drivers", "encrypted", "harness", "machines", "projects", "traffic", "volume_files")
+pytest.register_assert_rewrite("backups", "chaos", "drivers", "encrypted", "harness", "machines", "projects", "standbys", "traffic", "volume_files")
 import machines
 from harness import DOCKER, Cluster, log_tails
 from traffic import Load

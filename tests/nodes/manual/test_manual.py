@@ -19,8 +19,8 @@ from harness import BIN, CEPH, DIR, DOCKER, TREE, Cluster, needs, node1
 TEXTS = {f"{folder}/{path.name}": path.read_text("utf-8")
          for folder in ("tutorial", "guides") for path in sorted((pages.DOCS / folder).glob("*.md"))}
 FOLLOWER = re.compile(r"<!-- followed by (\S+) -->")
-# What the options of `skep playground up` need.
-NEEDS = {"--ceph": CEPH, "--shared-volumes": ("rclone", "/dev/fuse")}
+# What the options of `skep playground up` need, and a command.
+NEEDS = {"$ skep standby": ("mkfs.btrfs", "/dev/loop-control"), "--ceph": CEPH, "--shared-volumes": ("rclone", "/dev/fuse")}
 
 
 @pytest.mark.parametrize("page", TEXTS)

@@ -17,6 +17,7 @@ import pytest
 
 from drivers import disk
 from harness import Matching, containing, eventually, needs, node1, node2, node3
+from standbys import needs_btrfs, places, serve
 
 Keys = pytest.importorskip("selenium.webdriver", reason="Debian's python3-selenium is not installed").Keys
 from browser import Browser, link, soon
@@ -638,6 +639,22 @@ def test_a_lost_connection_is_shown_and_comes_back(page):
         page.sees("web", "main.stale")
         node1.playground(repair)
         page.sees("live", ".top")
+
+
+@needs_btrfs
+def test_a_standby_copy_is_promoted_by_a_button(page):
+    serve("kept")
+    first, second = places("kept")
+    page.go("volumes")
+    soon(lambda: page.text("tr"), Matching(rf"^kept\.1\tkept_data\t{first}\t{second}, \d+ s behind\tok"))
+    first.playground("crash")
+    page.click("Promote")
+    page.sees(f"before {first} failed", "dialog")
+    confirm(page, "Promote")
+    second.container("kept")
+    first.playground("start")
+    assert places("kept") == (second, first)
+    node1.skep("service rm kept")
 
 
 def test_a_dead_node_delays_no_list_and_is_removed(page):

@@ -82,11 +82,14 @@ class Client(threading.Thread):
                 while not self.over:
                     key = next(keys)
                     connection.query(f"INSERT INTO ledger VALUES ('{key}', repeat('x', 200))")
-                    self.acknowledged.append(key)
+                    self.acknowledge(key)
                     time.sleep(self.interval_s)
             except OSError as error:
                 self.error = error
                 time.sleep(0.2)
+
+    def acknowledge(self, key):
+        self.acknowledged.append(key)
 
     def wait_for_rows(self):
         goal = len(self.acknowledged) + ROWS_BETWEEN_STEPS

@@ -1,0 +1,120 @@
+"""The label skep.standby on real nodes with btrfs. node1 manages, and the services run on the other two.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+import pytest
+
+from backups import Repository, back_up
+from harness import BUSYBOX, Matching, eventually, needs, node1
+from standbys import await_copy, cut_power, inside, needs_btrfs, places, pool_of, read_volume, serve, standby, volumes_on
+
+pytestmark = [needs_btrfs, pytest.mark.cluster(3)]
+
+
+def test_a_replica_switches_over_is_promoted_and_loses_its_standby():
+    serve("db", volumes=("data", "logs"))
+    first, second = places("db")
+    assert node1.skep("standby ls") == Matching(rf"^db\.1 +db_data,db_logs +{first} +{second} +\d+s +5s +ok$")
+    assert node1.skep("volume ls --all-nodes") == Matching(rf"db_data +{second} .*\(standby copy, \d+s behind\)")
+    assert node1.api.text("/metrics") == Matching(rf'^skep_standby_age_seconds\{{replica="db.1",node="{first}",standby_node="{second}"')
+    second.skep(f"run --rm -v db_data:/data {BUSYBOX} true", fails="is a standby copy on this node")
+    node1.skep("standby promote -f db", fails="is up, so nothing needs to be lost")
+
+    inside("db", "echo drained >/data/file; echo log >/logs/file; chown 70:71 /data; chmod 750 /data")
+    assert "WARNING" not in node1.skep("node update --availability drain", first, stderr=-2)
+    eventually(lambda: standby("db")["Hostname"], second.name)
+    assert inside("db", "cat /data/file /logs/file; stat -c %u:%g:%a /data") == "drained\nlog\n70:71:750"
+    node1.set_availability(first, "active")
+    inside("db", "echo moved >/data/file")
+    assert node1.skep("volume move db_data", first) == Matching(f"db.1 has switched to {first}, and its standby copy is on {second}")
+    assert inside("db", "cat /data/file") == "moved"
+
+    # The first node is only cut off, and its task goes on writing.
+    await_copy("db")
+    first.playground("cut")
+    first.exec(first.container("db"), "echo diverged >/data/file")
+    eventually(lambda: node1.skep("status", check=False), Matching(f"its standby copy on {second} lacks the last \\d+s"))
+    node1.skep("standby promote db", input="n\n", fails="nothing was promoted")
+    assert node1.skep("standby promote db", input="y\n") == Matching(rf"the last \d+s before {first} failed")
+    eventually(lambda: second.exec(second.container("db"), "cat /data/file"), "moved")
+    first.playground("heal")
+    assert places("db") == (second, first)
+    (spare,) = volumes_on(first, "db_data.spare-")
+    assert (read_volume(first, spare, "cat /data/file"), inside("db", "cat /data/file")) == ("diverged", "moved")
+
+    node1.skep("service update -d --label-rm skep.standby db")
+    eventually(lambda: [one for one in volumes_on(first, "db_") if ".spare-" not in one], [])
+    eventually(lambda: second.get("/volumes/db_data").get("Status") or {}, {})
+    first.skep("volume rm", *volumes_on(first, "db_"))
+    assert not pool_of(first).exists()
+    assert "[audit] skep's routine" not in first.log.read_text()
+    node1.skep("service rm db")
+
+
+@pytest.mark.endurance
+def test_a_volume_with_data_is_converted_by_one_command():
+    serve("old", options="")
+    inside("old", "mkdir /data/folder; echo kept >/data/folder/file; ln /data/folder/file /data/link; chown 70 /data")
+    node1.skep("service update -d --label-add skep.standby=5s old")
+    eventually(lambda: node1.skep("status", check=False), Matching("old.1 has no standby copy.*\n?.*skep standby convert old.1"))
+    assert node1.skep("standby convert old") == Matching("Converted old_data")
+    _, second = places("old")
+    assert node1.skep("standby convert old") == "old.1 needs no conversion."
+    node1.skep("standby switch old")
+    assert standby("old")["Hostname"] == second.name
+    assert inside("old", "cat /data/link; stat -c %h /data/link; stat -c %u /data") == "kept\n2\n70"
+    node1.skep("service rm old")
+
+
+@pytest.mark.endurance
+def test_an_empty_volume_never_replaces_the_copy():
+    serve("gone")
+    first, second = places("gone")
+    inside("gone", "echo precious >/data/file")
+    await_copy("gone")
+    node1.skep("service scale gone=0")
+    eventually(lambda: first.pipeline("skep ps -aq --filter volume=gone_data | xargs -r skep rm; skep volume rm gone_data"))
+    node1.skep("service scale -d gone=1")
+    eventually(lambda: standby("gone")["State"], "replaced")
+    node1.skep("standby promote -f gone")
+    eventually(lambda: second.exec(second.container("gone"), "cat /data/file"), "precious")
+    node1.skep("service rm gone")
+
+
+@pytest.mark.endurance
+@needs("restic")
+def test_a_backup_reads_a_snapshot_and_pauses_for_less_than_a_second(tmp_path):
+    repository = Repository(tmp_path / "repository").init()
+    serve("saved", "--label skep.standby=5s --label skep.backup=pause")
+    first, second = places("saved")
+    inside("saved", "echo saved >/data/file; cd /data; seq 20000 | xargs touch")
+    back_up()
+    assert repository.texts("saved_data") == ["saved"]
+    assert 0 < float(node1.api.text("/metrics").split('skep_backup_pause_seconds{service="saved"} ')[1].split()[0]) < 1
+    inside("saved", "echo later >/data/file")
+    repository.restore("--volume saved_data --replace")
+    node1.skep("standby switch saved")
+    assert inside("saved", "cat /data/file") == "saved"
+    assert not [one for one in first.get("/volumes/saved_data")["Status"]["Snapshots"] if one.startswith("backup")]
+    node1.skep("service rm saved")
+
+
+@pytest.mark.endurance
+def test_a_slow_link_is_a_problem_and_a_power_cut_of_the_standby_costs_no_whole_copy():
+    serve("slow")
+    first, second = places("slow")
+    inside("slow", "echo whole >/data/file")
+    await_copy("slow")
+    task = node1.running("slow")[0]["ID"]
+    first.shell("tc qdisc add dev eth0 root tbf rate 4mbit burst 32k latency 100ms")
+    inside("slow", "head -c 40000000 /dev/urandom >/data/large")
+    eventually(lambda: node1.skep("status", check=False), Matching(r"(?s)the standby copy of slow.1 on \w+ is \d+s behind.*faster than"))
+    cut_power(second)
+    assert node1.running("slow")[0]["ID"] == task
+    cut_power(first)
+    second.playground("start")
+    eventually(lambda: node1.skep("standby promote -f slow"))
+    eventually(lambda: second.exec(second.container("slow"), "ls /data; cat /data/file"), "file\nwhole")
+    first.playground("start")
+    assert places("slow") == (second, first)
+    node1.skep("service rm slow")
