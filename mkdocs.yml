@@ -58,6 +58,7 @@ nav:
       - guides/notifications.md
       - guides/monitor.md
       - guides/back-up.md
+      - guides/standby.md
       - guides/move-a-volume.md
       - guides/replace-a-manager.md
       - guides/restore-a-snapshot.md
@@ -79,7 +80,7 @@ nav:
            reference/run.md, reference/containers.md]
       - Networks: [reference/networks.md, reference/https.md, reference/https-rules.md, reference/https-proxy.md, reference/node-networks.md, reference/macvlan.md]
       - Storage:
-          [reference/volumes.md, reference/backups.md, reference/cluster-backups.md, reference/cluster-volumes.md, reference/ceph.md, reference/csi.md,
+          [reference/volumes.md, reference/backups.md, reference/cluster-backups.md, reference/standby.md, reference/cluster-volumes.md, reference/ceph.md, reference/csi.md,
            reference/volume-plugins.md]
       - Monitoring: [reference/status-checks.md, reference/notifications.md, reference/logs.md, reference/metrics.md, reference/page.md]
       - Access and security: [reference/access.md, reference/api.md, reference/security.md]
