@@ -162,7 +162,7 @@ std::vector<std::string> slot_volumes(const Task& task, const ServiceSpec& spec)
 bool keeps_anonymous_volumes(const Labels& service_labels) {
   static const std::string kLabel(kAnonymousVolumesLabel);
   const auto label = service_labels.find(kLabel);
-  return label != service_labels.end() && label->second == "keep";
+  return label == service_labels.end() ? needs_snapshots(service_labels) : label->second == "keep";
 }
 
 // Returns a prefix such as "web.1.anon". For a global service, the slot's node id is left out: it

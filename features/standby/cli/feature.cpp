@@ -63,7 +63,9 @@ Result<Json> find_set(const Daemon& daemon, const std::string& name, std::string
   if (preferred.size() == 1 || found.size() == 1)
     return (preferred.empty() ? found : preferred).front();
   if (found.empty())
-    return fail(ErrorKind::not_found, name + " has no standby; see `skep standby ls`");
+    return fail(ErrorKind::not_found, name +
+                                          " has no standby; a running service with a volume gets "
+                                          "one by the label skep.standby=1m");
   return fail(ErrorKind::invalid, name + " stands for several replicas; name one of " +
                                       cli::ellipsis(model::join(names, ", "), 200));
 }
@@ -109,20 +111,23 @@ Status switch_over(const Daemon& daemon, const Json& set, const std::string& to)
                   (why.empty() ? "the switch was called off" : model::printable(why)));
 }
 
-Result<int> promote(const Daemon& daemon, const std::string& argument, bool force) {
+Status promote(const Daemon& daemon, const std::string& argument, bool force) {
   SKEP_TRY_ASSIGN(const Json set, find_set(daemon, argument, "down replaced"));
   const std::string name = text_at(set, "/Name"), from = text_at(set, "/Hostname"),
                     to = text_at(set, "/Copy/Hostname");
   const bool can_promote = cli::flag_at(set, "/CanPromote");
   if (can_promote) {
-    const std::string warning = model::printable(fmt::format(
-        "WARNING: {0} will start on {2}, from its copy of {3}. What it wrote after that will be "
-        "missing: the last {4} before {1} failed. "
-        "If {1} is only cut off, {0} may still run there until it returns. The data on {1} is kept "
-        "as a spare volume.",
-        name, from, to, text_at(set, "/Copy/TakenAt").substr(0, 19).replace(10, 1, " ") + " UTC",
-        seconds_at(set, "/Copy/Age")));
-    if (force) cli::say(warning);
+    std::string warning = fmt::format(
+        "{} will start on {}, from its copy of {} UTC. All that it wrote later will be missing",
+        name, to, text_at(set, "/Copy/TakenAt").substr(0, 19).replace(10, 1, " "));
+    if (text_at(set, "/State") == "down" && !cli::flag_at(set, "/HasLeft")) {
+      warning += fmt::format(
+          ": the last {0} before {1} fell silent. If {1} is only cut off, {2} may still run and "
+          "write there. When {1} returns, it keeps its data as the volume {3}.spare-DATE",
+          seconds_at(set, "/Copy/Age"), from, name, texts_at(set, "/Volumes").front());
+    }
+    warning = model::printable(warning) + ".";
+    if (force) cli::say("WARNING: " + warning);
     if (!force && !cli::confirmed(warning.c_str()))
       return fail(ErrorKind::cancelled, "nothing was promoted; to skip the question, pass --force");
   }
@@ -130,7 +135,7 @@ Result<int> promote(const Daemon& daemon, const std::string& argument, bool forc
   SKEP_TRY(daemon.post_without_timeout(
       path_of(set, "promote?to=" + (can_promote ? text_at(set, "/Copy/Node") : ""))));
   cli::say(name + " is starting on " + to + ". A new standby copy follows; see `skep standby ls`.");
-  return 0;
+  return {};
 }
 
 Result<int> convert(const Daemon& daemon, const std::string& argument) {
@@ -214,11 +219,19 @@ void add_standby_commands(Command root, const Daemon& daemon) {
         SKEP_TRY(switch_over(daemon, set, words.size() > 1 ? words[1] : ""));
         return 0;
       });
-  const Command take_over =
-      group.command("promote", "After a crash, start a replica from its standby copy", "REPLICA");
+  const Command take_over = group.command(
+      "promote", "After a crash, start replicas from their standby copies", "REPLICA [REPLICA...]");
   bool& force = take_over.own<bool>();
   take_over.flag("-f,--force", force, "Do not prompt for confirmation");
-  take_over.run([&](const Strings& names) { return promote(daemon, names[0], force); });
+  take_over.run([&](const Strings& names) -> Result<int> {
+    std::optional<Error> failures;
+    for (const std::string& name : names) {
+      const Status done = promote(daemon, name, force);
+      if (!done && failures) failures->message += "\n" + done.error().message;
+      if (!done && !failures) failures = done.error();
+    }
+    return failures ? Result<int>(fail(*failures)) : 0;
+  });
 }
 
 // --- for other commands

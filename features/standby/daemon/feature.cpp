@@ -3,7 +3,7 @@
 //
 //   GET  /standbys                      [{"ID", "Name", "Volumes", "Services", "Node", "Hostname", "Period",
 //                                       "State", "Problem", "Failure", "CanPromote", "MoveTo", "IsStuck",
-//                                       "Unchecked", "Copy", "Others"}]
+//                                       "HasLeft", "Unchecked", "Copy", "Others"}]
 //   POST /standbys/ID/move?to=          begins a switch, and answers {"To"}; the set's own node calls it off
 //   POST /standbys/ID/promote?to=       returns when the copy on that node is the live volume
 //   POST /volumes/NAME/convert?check=   on the volume's node: gives it the driver that has snapshots
@@ -47,7 +47,8 @@ nlohmann::json describe(const store::View& view, const Set& set, model::WallTime
       {"State", kStateNames[static_cast<size_t>(standing.state)]},
       {"Problem", standing.problem ? standing.problem->what + ": " + standing.problem->why : ""},
       {"MoveTo", row.move_to ? row.move_to.str() : ""},
-      {"Failure", row.failure.text},
+      {"Failure", failure_text(view, row)},
+      {"HasLeft", !view.node(row.node) || view.node(row.node)->has_left()},
       {"CanPromote", promotion(view, set, now).has_value()},
       {"IsStuck", row.move_to && !check_move(view, set, row.move_to)},
       {"Unchecked", nlohmann::json::array()},

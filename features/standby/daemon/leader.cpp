@@ -64,7 +64,7 @@ class NodeCall {
       if (size > kReplyFrameBytesMax) co_return failure_at(node_, "its answer is malformed");
       if (input.size() < kHeadBytes + size) {
         const auto more = co_await reply_->read();
-        if (!more || !*more) co_return failure_at(node_, "the connection was lost");
+        if (!more || !*more) co_return failure_at(node_, "the connection to that node was lost");
         input += **more;
         continue;
       }

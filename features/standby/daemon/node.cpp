@@ -26,10 +26,13 @@ asio::awaitable<Result<std::vector<Found>>> look(api::Context& context, const Or
   for (const Order::Volume& wanted : order.volumes) {
     Found& found = all.emplace_back();
     if (!context.volumes.find(wanted.name)) continue;
-    SKEP_CO_TRY_ASSIGN(const agent::SnapshotFacts facts,
-                       co_await context.copies.snapshots().facts(wanted.name));
+    const Result<agent::SnapshotFacts> seen =
+        co_await context.copies.snapshots().facts(wanted.name);
+    if (!seen && seen.error().kind != ErrorKind::not_found) co_return fail(seen.error());
+    const agent::SnapshotFacts facts = seen.value_or(agent::SnapshotFacts());
     SKEP_CO_TRY_ASSIGN(const agent::Volume volume, context.volumes.find(wanted.name));
-    found = {true, facts.can_send, facts.is_mounted, volume.mark, facts.snapshots};
+    found = {true,        facts.can_send,  facts.is_mounted,
+             volume.mark, facts.snapshots, seen.has_value()};
   }
   co_return all;
 }
@@ -108,6 +111,7 @@ Done obey(api::Context& context, const std::string& body, Outcome& outcome) {
   SKEP_CO_TRY_ASSIGN(const Order order, decode<Order>(body));
   if (order.volumes.empty() || order.kind > Order::Kind::drop)
     co_return fail(ErrorKind::unimplemented, "this skepd doesn't know the order; upgrade it");
+  if (only_reads(order.kind)) co_return co_await obey_alone(context, order, outcome);
   std::vector<std::string> names;
   for (const Order::Volume& one : order.volumes) names.push_back(one.name);
   const std::function<Done()> work = [&] { return obey_alone(context, order, outcome); };

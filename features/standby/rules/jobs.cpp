@@ -15,6 +15,7 @@ using std::chrono::minutes, std::chrono::seconds;
 constexpr seconds kForeignJobGrace{5};  // for a promotion, which any manager may run
 constexpr seconds kBackoffMax{30};
 constexpr seconds kDropRetry{10};
+constexpr seconds kVerifyPeriod{30};  // a disk or a person may remove a volume between two copies
 constexpr minutes kStandbyPatience{10};  // a reboot must not cause a new copy of everything
 constexpr minutes kCandidateRetry{1};    // meanwhile a worse node keeps its copy up to date
 // A switch stops the tasks once a copy has been this short, or after this many copies.
@@ -22,7 +23,7 @@ constexpr seconds kShortCopy{3};
 constexpr uint32_t kCatchUpsMax = 3;
 
 Action order_for(const Set& set, const model::StandbyChange& job, Order::Kind kind) {
-  const bool is_for_copy = kind >= Order::Kind::prepare;
+  const bool is_for_copy = kind >= Order::Kind::verify_copy;
   Action action{.node = is_for_copy ? job.node : set.latest().node, .order = {kind, job.epoch}};
   for (const store::Row<Standby>& row : set.rows) {
     if (kind == Order::Kind::check && row->driver) continue;
@@ -32,10 +33,12 @@ Action order_for(const Set& set, const model::StandbyChange& job, Order::Kind ki
     for (const StandbyCopy& copy : row->copies) {
       if (!copy.obsolete && copy.snapshot != 0) volume.keeps.push_back(copy.snapshot);
       if (copy.node != job.node) continue;
-      if (is_for_copy) volume.keep_before = copy.keep_before;
+      if (is_for_copy)
+        volume.keep_before = row->retired && row->driver ? job.epoch : copy.keep_before;
       if (kind == Order::Kind::activate && job.job == JobKind::switch_over) {
         volume.needs = job.epoch;
-      } else if (kind == Order::Kind::activate || (kind != Order::Kind::drop && !copy.lacks_base)) {
+      } else if (kind == Order::Kind::activate || kind == Order::Kind::verify_copy ||
+                 (kind != Order::Kind::verify && kind != Order::Kind::drop && !copy.lacks_base)) {
         volume.needs = copy.snapshot;
       }
     }
@@ -64,7 +67,8 @@ Job make_job(const Set& set, JobKind kind, NodeId node, WallTime now) {
   };
   switch (kind) {
     case JobKind::check:
-      add(Order::Kind::check);
+      add(set.is_checked() ? Order::Kind::verify : Order::Kind::check);
+      if (node) add(Order::Kind::verify_copy);
       break;
     case JobKind::copy:
       add(Order::Kind::take);
@@ -130,6 +134,15 @@ Nanoseconds backoff(const Standby& row) {
   return row.failures > 2 ? wait + 4 * row.took : wait;
 }
 
+bool is_copy_due(const Set& set, NodeId to, WallTime now) {
+  const Standby& row = set.latest();
+  const StandbyCopy copy = set.copy_on(to).value_or(StandbyCopy());
+  // The next copy should have arrived before this one is a period old.
+  const Nanoseconds rest = row.period - std::max(row.period / 4, 2 * row.took);
+  return copy.snapshot == 0 || copy.keep_before != 0 || row.failure || row.lease ||
+         now < copy.taken_at || now - copy.taken_at >= rest;
+}
+
 std::optional<Job> next_move(const store::View& view, const Set& set, NodeId to, WallTime now) {
   const Standby& row = set.latest();
   const std::optional<StandbyCopy> copy = set.copy_on(to);
@@ -181,10 +194,10 @@ std::optional<Job> next_job(const store::View& view, const Set& set, WallTime no
   const Standby& row = set.latest();
   if (row.ended_at < row.begun_at && now - row.begun_at < kForeignJobGrace) return std::nullopt;
   const bool is_ready = is_up(view, row.node);
-  // While the data's node is away, any copy may be all that is left.
   for (const StandbyCopy& copy : set.copies()) {
-    if (copy.obsolete && is_up(view, copy.node) &&
-        (is_ready || row.retired || copy.keep_before != 0) && now - copy.failed_at >= kDropRetry)
+    // While the data's node is away, any copy may be all that is left. A retired one then becomes a spare.
+    const bool may_go = row.retired ? !row.driver || !is_ready : is_ready || copy.keep_before != 0;
+    if (copy.obsolete && may_go && is_up(view, copy.node) && now - copy.failed_at >= kDropRetry)
       return make_job(set, JobKind::drop, copy.node, now);
   }
   if (!is_ready || now - row.ended_at < backoff(row) || is_leased(view, set)) return std::nullopt;
@@ -196,29 +209,29 @@ std::optional<Job> next_job(const store::View& view, const Set& set, WallTime no
     if (auto job = to ? next_move(view, set, *to, now) : std::nullopt) return job;
   }
   const Result<NodeId> target = choose_target(view, set, now);
-  if (!target) return std::nullopt;
-  const StandbyCopy copy = set.copy_on(*target).value_or(StandbyCopy());
-  // The next copy should have arrived before this one is a period old.
-  const Nanoseconds rest = row.period - std::max(row.period / 4, 2 * row.took);
-  if (copy.snapshot != 0 && copy.keep_before == 0 && !row.failure && !row.lease &&
-      now >= copy.taken_at && now - copy.taken_at < rest)
-    return std::nullopt;
-  return make_job(set, JobKind::copy, *target, now);
+  if (target && is_copy_due(set, *target, now)) return make_job(set, JobKind::copy, *target, now);
+  if (now - row.ended_at < kVerifyPeriod) return std::nullopt;
+  return make_job(set, JobKind::check, target.value_or(NodeId()), now);
 }
 
 Result<Job> promotion(const store::View& view, const Set& set, WallTime now) {
   const Standby& row = set.latest();
   const std::optional<StandbyCopy> copy = set.standby();
   if (!may_be_promoted(view, set))
+    return fail(ErrorKind::conflict, row.hostname + " is up, so use `skep standby switch " +
+                                         row.set +
+                                         "`; if it has just failed, try again in half a minute");
+  const auto has_none = [](const auto& one) {
+    return std::ranges::none_of(one->copies, &StandbyCopy::snapshot);
+  };
+  if (const auto bare = std::ranges::find_if(set.rows, has_none);
+      bare != set.rows.end() && !std::ranges::all_of(set.rows, has_none))
     return fail(ErrorKind::conflict,
-                row.hostname + " is up, so nothing needs to be lost; use `skep standby switch " +
-                    row.set + "`");
+                "volume " + (*bare)->name +
+                    " has no copy yet; to promote the others, remove its mount from the service");
   if (!copy)
-    return fail(ErrorKind::conflict, row.set + " has no whole standby copy; bring " + row.hostname +
-                                         " back, or restore a backup");
-  if (!is_up(view, copy->node))
-    return fail(ErrorKind::conflict, "its standby copy is on " + copy->hostname +
-                                         ", which is down too; bring one of them back");
+    return fail(ErrorKind::conflict, row.set + " has no whole standby copy; restore a backup");
+  SKEP_TRY(check_takeover(view, set, copy->node));
   return make_job(set, JobKind::promote, copy->node, now);
 }
 

@@ -4,12 +4,12 @@
 // and *ends* with a write that is refused if another job has begun since. So whoever runs a job may die or
 // stall at any point, and the next job needs to know nothing about it.
 //
-//     check         the node marks the volumes, if it can send them
+//     check         the node marks the volumes, if it can send them; later, both nodes verify what they have
 //     copy          take a snapshot, prepare the other node, transfer
 //     switch_over   stop the tasks, prepare, seal, transfer, activate; the nodes then swap their roles
 //     promote       activate; only a person asks for this
 //     drop          a node removes its copy
-//     release       the live volume loses its snapshots and its mark
+//     release       the live volume loses its snapshots and its mark; only then is a retired copy known to be needless
 //
 // Pure; any thread.
 // SPDX-License-Identifier: Apache-2.0

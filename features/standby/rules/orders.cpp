@@ -48,14 +48,14 @@ struct Subject {
     if ((is_marked() || order.kind == Kind::check) &&
         order.epoch < found.mark.epoch + (follows_prepare ? 0 : 1))
       return refuse(Fault::other, "has had a newer order");
-    if (order.kind <= Kind::seal) {
-      if (!found.exists) return refuse(Fault::replaced, "is gone");
+    if (order.kind <= Kind::release) {
+      if (!found.exists || !found.has_files) return refuse(Fault::replaced, "is gone");
       if (found.mark.role == Role::copy || (order.kind != Kind::check && !is_ours()))
         return refuse(Fault::replaced, "isn't the one that was copied");
       if (!found.can_send)
         return refuse(Fault::unconverted, "has a driver that can't send snapshots");
     } else if (!is_ours()) {
-      if (order.kind == Kind::release || order.kind == Kind::drop) return {};
+      if (order.kind == Kind::drop) return {};
       if (found.exists && wanted.needs == 0)
         return refuse(Fault::other,
                       "exists there with other data; remove it if you don't need that");
@@ -69,9 +69,10 @@ struct Subject {
   }
 
   void mark(Role role, std::vector<Step>& steps) const {
-    steps.push_back({.kind = found.exists ? Step::Kind::mark : Step::Kind::create,
-                     .volume = wanted.name,
-                     .mark = {wanted.standby, order.epoch, role}});
+    steps.push_back(
+        {.kind = found.exists && found.has_files ? Step::Kind::mark : Step::Kind::create,
+         .volume = wanted.name,
+         .mark = {wanted.standby, order.epoch, role}});
   }
 
   void prune(const std::vector<uint64_t>& keeps, std::vector<Step>& steps) const {
@@ -136,8 +137,11 @@ tl::expected<std::vector<Step>, model::StandbyFailure> steps_for(const Order& or
   std::vector<Step> steps;
   for (const Subject& one : all) {
     const std::string& name = one.wanted.name;
-    if (!one.is_ours() && (order.kind == Kind::release || order.kind == Kind::drop)) continue;
-    if (order.kind >= Kind::prepare && one.found.exists) one.set_aside(now, steps);
+    if (only_reads(order.kind) || (!one.is_ours() && order.kind == Kind::drop)) continue;
+    if (!one.found.has_files) steps.push_back({Step::Kind::discard, name});
+    if (!one.found.has_files && order.kind == Kind::drop) continue;
+    if (order.kind >= Kind::prepare && one.found.exists && one.found.has_files)
+      one.set_aside(now, steps);
     one.mark(order.kind >= Kind::prepare ? Role::copy
              : order.kind == Kind::seal  ? Role::sealed
                                          : Role::live,

@@ -18,13 +18,15 @@ struct Order {
   enum class Kind : uint8_t {
     // For the node with the live volumes:
     check,    // marks them, if they can be sent
+    verify,   // only says whether they are still there
     take,     // takes the snapshot `epoch`
     seal,     // like `take`, once their containers have stopped
     release,  // removes their snapshots and marks
     // For the other node:
-    prepare,   // makes them copies that can receive the snapshot `epoch`
-    activate,  // gives them the files of a snapshot, and lets containers mount them
-    drop,      // removes them
+    verify_copy,  // only says whether they still have their snapshot
+    prepare,      // makes them copies that can receive the snapshot `epoch`
+    activate,     // gives them the files of a snapshot, and lets containers mount them
+    drop,         // removes them
   };
   struct Volume {
     std::string name;
@@ -54,6 +56,7 @@ struct Found {
   bool is_mounted = false;
   model::VolumeMark mark{};
   std::vector<std::string> snapshots{};
+  bool has_files = true;  // false: the node knows the volume, but its driver has lost it
 };
 
 // A node carries out consecutive steps `take` together, at one moment.
@@ -77,6 +80,10 @@ tl::expected<std::vector<Step>, model::StandbyFailure> steps_for(const Order& or
 // Whether a volume with this mark may take part in the transfer, as its sender or its receiver.
 enum class End : uint8_t { sender, receiver };
 bool may_transfer(const Transfer& transfer, const model::VolumeMark& mark, End end);
+
+inline bool only_reads(Order::Kind kind) {
+  return kind == Order::Kind::verify || kind == Order::Kind::verify_copy;
+}
 
 // Whether the order can't be carried out while a container has one of its volumes.
 inline bool needs_unmounted(Order::Kind kind) {

@@ -59,7 +59,7 @@ struct Write {
                   set.latest().hostname + " is down; see `skep standby promote --help`");
     if (!stays && !set.is_checked())
       return fail(ErrorKind::conflict,
-                  set.latest().set + " has no standby yet; see `skep standby ls`");
+                  set.latest().set + " has no standby yet; `skep standby ls` says why");
     if (!stays) SKEP_TRY(check_move(draft, set, change.node));
     edit([&](Standby& row) {
       row.move_to = stays ? model::NodeId() : change.node;
@@ -106,12 +106,16 @@ struct Write {
       if (failure.kind == Fault::lacks_base && is_there) copy.snapshot = 0;
       if (failure.kind == Fault::lacks_base && !is_there) copy.lacks_base = true;
     }
+    if (change.job == JobKind::release && failure.kind == Fault::replaced) {
+      for (StandbyCopy& copy : row.copies) copy.keep_before = row.epoch;
+      row.driver.reset();
+    }
     // The reason for a promotion must outlast one that fails.
     if (change.job == JobKind::drop || change.job == JobKind::promote) return;
     row.failure = {failure.kind, failure.node,
                    model::printable(failure.text.substr(0, kFailureBytesMax))};
     row.failures += row.failures < UINT32_MAX;
-    row.took = now - row.begun_at;
+    if (change.job != JobKind::check) row.took = now - row.begun_at;
     row.catch_ups = 0;
     if (failure.kind != Fault::lacks_base) row.move_to = {};
   }
@@ -167,6 +171,7 @@ struct Write {
       if (!may_be_promoted(draft, set))
         return fail(ErrorKind::conflict,
                     set.latest().hostname + " is back, so nothing was promoted");
+      SKEP_TRY(check_takeover(draft, set, change.node));
       planner::displace_users(draft, lease(), ids, now);
     } else {
       const store::Row<model::VolumeLease> stop = draft.get(set.latest().lease);
@@ -242,7 +247,8 @@ Status apply_request(store::Draft& draft, std::string_view data, model::IdSource
     return fail(ErrorKind::conflict, "the standby has changed meanwhile; try again");
   const Write write{draft, change, set_of(draft, first), ids, now};
   if (is_wish) return write.wish();
-  const bool needs_other = change.job != JobKind::check && change.job != JobKind::release;
+  const bool needs_other =
+      change.node || (change.job != JobKind::check && change.job != JobKind::release);
   if (needs_other && (change.node == first->node ||
                       (!change.failure && (!write.other || write.other->has_left()))))
     return fail(ErrorKind::conflict, "the standby's node has left the cluster");

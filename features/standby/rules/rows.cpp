@@ -117,12 +117,12 @@ bool stays(const store::View& view, const Standby& row, const Members& members) 
 
 void retire(store::Draft& draft, Standby row) {
   interrupt(draft, row);
-  const store::Row<VolumeRecord> record = draft.get(model::record_id(row.node, row.name));
-  const bool may_be_lost = store::is_silent(draft, row.node) ||
-                           (row.failure && row.failure.node == row.node) ||
-                           (record && store::is_lost(draft, *record));
+  // Whoever removes a service and then its volume wants the data gone. Otherwise the copies become spares,
+  // unless the job `release` finds that the live volume is still there.
+  if (!draft.get(model::record_id(row.node, row.name)) &&
+      !draft.service_by_name(row.services.front()) && !store::is_silent(draft, row.node))
+    row.driver.reset();
   for (StandbyCopy& copy : row.copies) {
-    if (may_be_lost && !copy.obsolete) copy.keep_before = row.epoch;
     copy.obsolete = true;
     copy.failed_at = {};
   }

@@ -15,6 +15,21 @@ namespace skep::standby {
 
 using model::Standby, model::StandbyCopy;
 
+namespace {
+
+Status check_runs(const store::View& view, const Set& set, const store::Row<model::Node>& node) {
+  if (!scheduler::takes_tasks(*node))
+    return fail(ErrorKind::conflict, node->shown_name() + " can't take it: " +
+                                         scheduler::obstacle_at(node, "it isn't ready"));
+  for (const std::string& name : set.latest().services) {
+    if (const auto service = view.service_by_name(name))
+      SKEP_TRY(planner::check_can_run(view, *service, node));
+  }
+  return {};
+}
+
+}  // namespace
+
 Result<model::Nanoseconds> period_of(const model::Labels& service_labels) {
   const auto period = model::parse_duration(model::label_value(service_labels, kStandbyLabel));
   if (period && *period >= std::chrono::seconds(5) && *period <= std::chrono::hours(24))
@@ -124,12 +139,26 @@ bool is_allowed(const store::View& view, const Set& set, model::NodeId id) {
   });
 }
 
+Status check_takeover(const store::View& view, const Set& set, model::NodeId id) {
+  const store::Row<model::Node> node = view.node(id);
+  if (!node) return fail(ErrorKind::conflict, "node " + id.str() + " has left the cluster");
+  if (const std::string path = bind_of(view, set); !path.empty())
+    return fail(ErrorKind::conflict,
+                "it also has data in " + path +
+                    ", which no standby copies; mount that read-only, or make it a volume");
+  return check_runs(view, set, node);
+}
+
 Status check_candidate(const store::View& view, const Set& set,
                        const store::Row<model::Node>& node) {
   const auto refuse = [&](const std::string& why) {
     return fail(ErrorKind::conflict, node->shown_name() + " can't take it: " + why);
   };
-  if (!scheduler::takes_tasks(*node)) return refuse(scheduler::obstacle_at(node, "it isn't ready"));
+  SKEP_TRY(check_runs(view, set, node));
+  // Nothing says any more where its data may go.
+  if (!view.service_by_name(set.latest().services.front()) && !set.copy_on(node->id))
+    return fail(ErrorKind::conflict,
+                "its service was removed; deploy that again, or remove its volume");
   for (const store::Row<Standby>& row : set.rows) {
     const auto record = view.get(model::record_id(node->id, row->name));
     const auto own = std::ranges::find(row->copies, node->id, &StandbyCopy::node);
@@ -139,20 +168,12 @@ Status check_candidate(const store::View& view, const Set& set,
                                  : own->obsolete)
       return refuse("it has another copy of a volume " + row->name);
   }
-  for (const std::string& name : set.latest().services) {
-    if (const auto service = view.service_by_name(name))
-      SKEP_TRY(planner::check_can_run(view, *service, node));
-  }
   return {};
 }
 
 Status check_move(const store::View& view, const Set& set, model::NodeId to) {
-  const store::Row<model::Node> node = view.node(to);
-  if (!node) return fail(ErrorKind::not_found, "node " + to.str() + " not found");
-  if (const std::string path = bind_of(view, set); !path.empty())
-    return fail(ErrorKind::conflict,
-                "it also has data in " + path + "; mount that read-only, or make it a volume");
-  SKEP_TRY(check_candidate(view, set, node));
+  SKEP_TRY(check_takeover(view, set, to));
+  SKEP_TRY(check_candidate(view, set, view.node(to)));
   const std::vector<std::string> own = set.names();
   SKEP_TRY_ASSIGN(const auto names,
                   planner::volumes_to_move(view, own.front(), set.latest().node, to));

@@ -47,6 +47,8 @@ bool may_be_promoted(const store::View& view, const Set& set);
 
 // Whether the set's services are meant to run on the node, even if it is down or full now.
 bool is_allowed(const store::View& view, const Set& set, model::NodeId node);
+// Checks that the set's services would start on the node, if it had their volumes. Errors: conflict.
+Status check_takeover(const store::View& view, const Set& set, model::NodeId node);
 // Checks that the node could get a copy now, and could run the set's services. Errors: conflict.
 Status check_candidate(const store::View& view, const Set& set,
                        const store::Row<model::Node>& node);

@@ -4,6 +4,7 @@
 
 #include <fmt/core.h>
 
+#include "core/base/time_text.hpp"
 #include "core/base/units.hpp"
 #include "core/store/volumes.hpp"
 #include "features/standby/rules/jobs.hpp"
@@ -40,21 +41,21 @@ struct Assessment {
       standing.problem.reset();
   }
 
-  std::string failure_text() const {
-    const store::Row<model::Node> node = view.node(row.failure.node);
-    return (node ? "on " + node->shown_name() + ": " : "") + row.failure.text;
-  }
-
-  void report_loss(State state, const std::string& what, const std::string& otherwise) {
+  void report_loss(State state, std::string what, const std::string& otherwise) {
     const std::string promote = "skep standby promote " + row.set;
+    const Result<Job> possible = promotion(view, set, now);
+    const store::Row<model::Node> node = view.node(row.node);
     if (standing.copy) {
-      report(state,
-             fmt::format("{}; its standby copy on {} lacks the last {}", what,
-                         standing.copy->hostname, age_text(standing.age)),
-             fmt::format("`{}` goes on from that copy; otherwise {}", promote, otherwise), promote);
-    } else {
-      report(state, what + ", and it has no standby copy", otherwise + ", or restore a backup");
+      what +=
+          fmt::format("; its standby copy on {} is from {} UTC", standing.copy->hostname,
+                      model::time_text(standing.copy->taken_at).substr(0, 19).replace(10, 1, " "));
+      if (node && node->status.down_since)
+        what += ", " + age_text(standing.age) + " before that node fell silent";
     }
+    const std::string advice = possible ? "`" + promote + "` goes on from that copy"
+                                        : "nothing can be promoted: " + possible.error().message;
+    report(state, what, otherwise.empty() ? advice : advice + "; or " + otherwise,
+           possible ? promote : "");
     if (view.service_by_name(row.services.front()))
       standing.problem->level = status::Level::critical;
   }
@@ -67,7 +68,9 @@ struct Assessment {
     const bool is_late = standing.copy && standing.age > row.period + kLateness;
     if (standing.copy && !is_late) return;
     const Result<model::NodeId> target = choose_target(view, set, now);
-    const std::string why = !target ? target.error().message : row.failure ? failure_text() : "";
+    const std::string why = !target       ? target.error().message
+                            : row.failure ? failure_text(view, row)
+                                          : "";
     if (is_late) {
       report(
           State::behind,
@@ -85,13 +88,21 @@ struct Assessment {
     }
   }
 
+  void assess_takeover() {
+    const Status usable = check_takeover(view, set, standing.copy->node);
+    if (usable) return;
+    report(State::unusable, "the standby of " + row.set + " couldn't take over",
+           usable.error().message);
+    blame(standing.copy->node);
+  }
+
   void assess_move() {
     if (!row.move_to && !view.node(row.node)->is_drained()) return;
     const Status can_move = row.move_to ? check_move(view, set, row.move_to)
                                         : choose_refuge(view, set).map([](auto) {});
     if (!can_move || row.failure) {
       report(standing.state, row.set + " can't leave " + row.hostname,
-             can_move ? failure_text() : can_move.error().message);
+             can_move ? failure_text(view, row) : can_move.error().message);
     } else {
       standing.state = State::moving;
     }
@@ -104,14 +115,15 @@ struct Assessment {
       standing.age = std::max<model::Nanoseconds>(until - standing.copy->taken_at, {});
     const std::string convert = "skep standby convert " + row.set;
     if (store::is_silent(view, row.node)) {
+      const bool may_return = node && !node->has_left();
       report_loss(State::down,
                   "the data of " + row.set + " is on " + row.hostname +
-                      (node && !node->has_left() ? ", which is down" : ", which has left"),
-                  "bring that node back");
+                      (may_return ? ", which is down" : ", which has left"),
+                  may_return ? "bring that node back" : "");
       blame(row.node);
     } else if (row.failure.kind == Fault::replaced) {
       report_loss(State::replaced, row.set + " has lost its data on " + row.hostname,
-                  "remove the label skep.standby and add it again");
+                  "accept the loss: remove the label skep.standby, and add it again");
     } else if (row.failure.kind == Fault::unconverted && !set.is_checked()) {
       report(State::unconverted, row.set + " has no standby copy",
              row.failure.text + "; `" + convert + "` mends that, and stops the service meanwhile",
@@ -119,9 +131,7 @@ struct Assessment {
     } else {
       assess_copy();
       if (!standing.problem) assess_move();
-      if (const std::string path = bind_of(view, set); !path.empty() && !standing.problem)
-        report(standing.state, row.set + " also has data in " + path + ", which has no standby",
-               "it can't start on another node; mount that read-only, or make it a volume");
+      if (!standing.problem && standing.state == State::ok) assess_takeover();
     }
     return standing;
   }
@@ -131,6 +141,11 @@ struct Assessment {
 
 Standing standing_of(const store::View& view, const Set& set, model::WallTime now) {
   return Assessment{view, set, now}.run();
+}
+
+std::string failure_text(const store::View& view, const model::Standby& row) {
+  const store::Row<model::Node> node = view.node(row.failure.node);
+  return (node ? "on " + node->shown_name() + ": " : "") + row.failure.text;
 }
 
 std::string age_text(model::Nanoseconds age) {

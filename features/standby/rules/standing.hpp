@@ -13,6 +13,7 @@ struct Standing {
     copying,      // the first copy is on its way
     moving,       // to another node
     behind,       // by more than its period
+    unusable,     // the copy's node couldn't run its services
     none,         // there is no copy, and something keeps it so
     unconverted,  // a volume's driver can't send it
     replaced,     // a volume is gone from its node
@@ -21,16 +22,19 @@ struct Standing {
   State state = State::ok;
   std::optional<model::StandbyCopy>
       copy{};  // Set::standby(), unless that has to catch up after a promotion
-  // Of `copy`. It stops growing when the set's node is marked as down, so it is what a promotion loses.
+  // Of `copy`. It stops growing when the set's node is marked as down, so it is what a promotion
+  // loses if that node has stopped. After the node's removal it is only an upper bound.
   model::Nanoseconds age{};
   std::optional<status::Problem> problem{};
 };
-inline constexpr std::array<std::string_view, 8> kStateNames = {
-    "ok", "copying", "moving", "behind", "none", "unconverted", "replaced", "down"};
+inline constexpr std::array<std::string_view, 9> kStateNames = {
+    "ok", "copying", "moving", "behind", "unusable", "none", "unconverted", "replaced", "down"};
 
 // Requires: the set isn't retired.
 Standing standing_of(const store::View& view, const Set& set, model::WallTime now);
 
+// Where and why the row's last job has failed, or "".
+std::string failure_text(const store::View& view, const model::Standby& row);
 // Rounds up to whole seconds, so that no copy looks younger than it is: "1m5s".
 std::string age_text(model::Nanoseconds age);
 

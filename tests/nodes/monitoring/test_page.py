@@ -649,7 +649,7 @@ def test_a_standby_copy_is_promoted_by_a_button(page):
     soon(lambda: page.text("tr"), Matching(rf"^kept\.1\tkept_data\t{first}\t{second}, \d+ s behind\tok"))
     first.playground("crash")
     page.click("Promote")
-    page.sees(f"before {first} failed", "dialog")
+    page.sees(f"before {first} fell silent", "dialog")
     confirm(page, "Promote")
     second.container("kept")
     first.playground("start")

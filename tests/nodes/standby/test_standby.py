@@ -18,7 +18,7 @@ def test_a_replica_switches_over_is_promoted_and_loses_its_standby():
     assert node1.skep("volume ls --all-nodes") == Matching(rf"db_data +{second} .*\(standby copy, \d+s behind\)")
     assert node1.api.text("/metrics") == Matching(rf'^skep_standby_age_seconds\{{replica="db.1",node="{first}",standby_node="{second}"')
     second.skep(f"run --rm -v db_data:/data {BUSYBOX} true", fails="is a standby copy on this node")
-    node1.skep("standby promote -f db", fails="is up, so nothing needs to be lost")
+    node1.skep("standby promote -f db", fails="is up, so use `skep standby switch db.1`")
 
     inside("db", "echo drained >/data/file; echo log >/logs/file; chown 70:71 /data; chmod 750 /data")
     assert "WARNING" not in node1.skep("node update --availability drain", first, stderr=-2)
@@ -33,9 +33,9 @@ def test_a_replica_switches_over_is_promoted_and_loses_its_standby():
     await_copy("db")
     first.playground("cut")
     first.exec(first.container("db"), "echo diverged >/data/file")
-    eventually(lambda: node1.skep("status", check=False), Matching(f"its standby copy on {second} lacks the last \\d+s"))
+    eventually(lambda: node1.skep("status", check=False), Matching(f"its standby copy on {second} is from .*, \\d+s before that node fell silent"))
     node1.skep("standby promote db", input="n\n", fails="nothing was promoted")
-    assert node1.skep("standby promote db", input="y\n") == Matching(rf"the last \d+s before {first} failed")
+    assert node1.skep("standby promote db", input="y\n") == Matching(rf"the last \d+s before {first} fell silent")
     eventually(lambda: second.exec(second.container("db"), "cat /data/file"), "moved")
     first.playground("heal")
     assert places("db") == (second, first)
@@ -79,6 +79,24 @@ def test_an_empty_volume_never_replaces_the_copy():
     node1.skep("standby promote -f gone")
     eventually(lambda: second.exec(second.container("gone"), "cat /data/file"), "precious")
     node1.skep("service rm gone")
+
+
+@pytest.mark.endurance
+def test_a_lost_disk_is_noticed_between_two_copies_on_either_node():
+    def lose_volume(node):
+        node.shell(f"cd {pool_of(node).parent}/volumes; mv rare_data .lost-$$")
+
+    serve("rare", "--label skep.standby=1h --mount target=/anonymous")
+    first, second = places("rare")
+    inside("rare", "echo kept >/anonymous/file")
+    before = standby("rare")["Copy"]["TakenAt"]
+    lose_volume(second)
+    eventually(lambda: (one := standby("rare"))["State"] == "ok" and one["Copy"]["TakenAt"] != before)
+    lose_volume(first)
+    eventually(lambda: standby("rare")["State"], "replaced")
+    node1.skep("standby promote -f rare")
+    eventually(lambda: second.exec(second.container("rare"), "cat /anonymous/file"), "kept")
+    node1.skep("service rm rare")
 
 
 @pytest.mark.endurance

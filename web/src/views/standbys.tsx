@@ -20,6 +20,7 @@ export type Standby = {
   State: string;
   Problem: string;
   CanPromote: boolean;
+  HasLeft: boolean;
   Copy: { Node: string; Hostname: string; TakenAt: string; Age: number } | null;
 };
 
@@ -38,9 +39,13 @@ function Promote({ standby, onClose }: { standby: Standby; onClose(): void }) {
       onClose={onClose}
     >
       <p>
-        {Name} will start on {printable(Copy!.Hostname)}, from its copy of {clock(Copy!.TakenAt)}. It will lack the last {ageOf(standby)} before {printable(Hostname)} failed.
+        {Name} will start on {printable(Copy!.Hostname)}, from its copy of {clock(Copy!.TakenAt)}. All that it wrote later will be missing.
       </p>
-      <p>If {printable(Hostname)} is only cut off, {Name} may still run there until it returns. Its data is kept as a spare volume.</p>
+      {standby.State === "down" && !standby.HasLeft && (
+        <p>
+          That is the last {ageOf(standby)} before {printable(Hostname)} fell silent. If that node is only cut off, {Name} may still run and write there. When it returns, it keeps its data as a spare volume.
+        </p>
+      )}
     </Confirm>
   );
 }
