@@ -95,7 +95,7 @@ Result<int> back_up_volume(const Daemon& daemon, const CopyOptions& options,
   SKEP_TRY_ASSIGN(VolumeSite site, find_volume(daemon, options.node, arguments[0]));
   SKEP_TRY(site.exists());
   if (site.kind == VolumeSite::Kind::spare)
-    std::fputs("WARNING: this is a spare copy that a move has left behind\n", stderr);
+    std::fputs("WARNING: this is a spare copy or a standby copy, not the volume in use\n", stderr);
   warn_of_other_nodes(site, options);
   std::string query = options.stop ? "users=stop" : options.pause ? "users=pause" : "users=warn";
   const VolumeLease::Wish wish{.purpose = "a backup", .stops_users = options.stop};

@@ -306,10 +306,10 @@ Result<std::vector<Json>> node_volume_rows(const Daemon& manager, const Json& no
     row["Node"] = hostname;
     const bool is_spare = text_at(row, "/Labels").find("skep.spare-copy=") != std::string::npos;
     row["Users"] = is_spare && names.empty() ? "(spare copy)" : names;
-    if (const auto remark = remarks.find({text_at(node, "/ID"), name});
-        remark != remarks.end() && names.empty())
-      row["Users"] = "(" + remark->second + ")";
-    if (sizes.contains(name)) row["Size"] = sizes.at(name);
+    const auto remark = remarks.find({text_at(node, "/ID"), name});
+    if (remark != remarks.end() && names.empty()) row["Users"] = "(" + remark->second + ")";
+    // The data of such a copy is in its snapshots, which aren't measured.
+    if (sizes.contains(name) && remark == remarks.end()) row["Size"] = sizes.at(name);
     for (Json& text : row) text = model::printable(text.get<std::string>());  // a worker may lie
   }
   return rows;

@@ -57,8 +57,9 @@ void demand_named_volumes(const store::View& view, Demand& demand);
 struct Offer {
   const NodeLoad& load;
   size_t copies = 0;  // replicas of the service that it holds already
-  bool is_return =
-      false;  // the task comes back after the node's shutdown, so a pause doesn't bar it
+  // The task comes back after the node's shutdown, or waits there for its data to be moved. The node's
+  // availability then doesn't bar it.
+  bool is_return = false;
 };
 
 // Applies the filters to nodes, and counts each refused node under the first filter that it fails.

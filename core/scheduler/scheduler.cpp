@@ -296,7 +296,9 @@ class SpecPass {
     const auto load = loads_.all().find(node);
     if (load == loads_.all().end()) return false;
     Offer offer = offer_of(draft_, loads_, demand_, load->second);
-    offer.is_return = task->returns_to == node;
+    offer.is_return = load->second.node->is_drained()
+                          ? model::moves_with_its_data(draft_, at_node(*task, node, now_))
+                          : task->returns_to == node;
     if (!refused.passes(demand_, offer)) return false;
     assign(task, node, std::move(expected));
     return true;

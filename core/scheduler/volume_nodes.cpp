@@ -140,7 +140,8 @@ std::string wait_reason(const store::View& view, const VolumeNode& volume_node,
            "skep.volumes=move";
   }
   const auto standby = store::standby_of(view, volume_node.claim->node, volume_node.claim->volume);
-  if (standby && std::ranges::any_of(standby->copies, &model::StandbyCopy::snapshot))
+  if (standby && !volume_node.is_split() &&
+      std::ranges::any_of(standby->copies, &model::StandbyCopy::snapshot))
     return text + "; it has a standby copy: see skep standby ls";
   if (volume_node.node && volume_node.node->is_ready()) {
     text += "; to take the data along: skep volume move " + volume_node.claim->volume + " NODE";

@@ -108,6 +108,13 @@ groups:
         annotations:
           summary: "The last backup has failed, or the next is overdue. `skep status` says why."
 
+      - alert: SkepStandbyMissing
+        expr: max by (replica) (skep_standby_problem) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The standby copy of {{ $labels.replica }} is late, missing or needed. `skep standby ls` says which."
+
       - alert: SkepDataNotBackedUp
         expr: max(skep_backup_uncovered_volumes) > 0
         for: 60m

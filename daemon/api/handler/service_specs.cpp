@@ -211,7 +211,7 @@ std::vector<std::string> rollback_warnings(const model::ServiceSpec& present,
   model::ServiceSpec amended = previous;
   model::amend_rollback({&present, 1}, {&amended, 1});
   warn_of_kept_labels(previous, amended, warnings);
-  warn_of_anonymous_volumes(present, previous, warnings);
+  warn_of_anonymous_volumes(present, amended, warnings);
   if (const std::string lost = restore_data_labels(previous, present); !lost.empty()) {
     warnings.push_back("the rollback removes " + lost + " from " + present.name +
                        ", so its next tasks may start without their data; `docker service update "

@@ -53,11 +53,12 @@ Result<Json> find_set(const Daemon& daemon, const std::string& name, std::string
   std::vector<Json> found, preferred;
   Strings names;
   for (const Json& set : all) {
-    if (text_at(set, "/ID") != name && text_at(set, "/Name") != name &&
+    const std::string placed = text_at(set, "/Name") + "@" + text_at(set, "/Hostname");
+    if (!has(set, "/IDs", name) && text_at(set, "/Name") != name && placed != name &&
         !has(set, "/Services", name) && !has(set, "/Volumes", name))
       continue;
     found.push_back(set);
-    names.push_back(text_at(set, "/Name"));
+    names.push_back(placed);
     if (model::is_among(text_at(set, "/State"), states)) preferred.push_back(set);
   }
   if (preferred.size() == 1 || found.size() == 1)
@@ -243,6 +244,8 @@ Result<VolumeKeeper::Remarks> remarks(const Daemon& daemon) {
     for (const std::string& volume : texts_at(set, "/Volumes")) {
       for (const std::string& node : texts_at(set, "/Others"))
         texts[{node, volume}] = "incomplete standby copy";
+      for (const std::string& node : texts_at(set, "/Losers"))
+        texts[{node, volume}] = "data from before a promotion";
       if (has_copy(set))
         texts[{text_at(set, "/Copy/Node"), volume}] =
             "standby copy, " + seconds_at(set, "/Copy/Age") + " behind";

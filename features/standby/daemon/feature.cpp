@@ -3,13 +3,14 @@
 //
 //   GET  /standbys                      [{"ID", "Name", "Volumes", "Services", "Node", "Hostname", "Period",
 //                                       "State", "Problem", "Failure", "CanPromote", "MoveTo", "IsStuck",
-//                                       "HasLeft", "Unchecked", "Copy", "Others"}]
+//                                       "HasLeft", "Unchecked", "IDs", "Copy", "Others", "Losers"}]
 //   POST /standbys/ID/move?to=          begins a switch, and answers {"To"}; the set's own node calls it off
 //   POST /standbys/ID/promote?to=       returns when the copy on that node is the live volume
 //   POST /volumes/NAME/convert?check=   on the volume's node: gives it the driver that has snapshots
 //
 // "Copy" is null or {"Node", "Hostname", "TakenAt", "Age"}. "Others" are the nodes that have or may have a
-// copy besides. "Unchecked" are the volumes that may need a conversion. "IsStuck" says that "MoveTo" can't
+// copy besides, and "Losers" those whose data has yet to become a spare. "IDs" has one for each volume.
+// "Unchecked" are the volumes that may need a conversion. "IsStuck" says that "MoveTo" can't
 // take the set now. Nodes are ids, and durations nanoseconds.
 // SPDX-License-Identifier: Apache-2.0
 #include "features/standby/feature.hpp"
@@ -52,14 +53,17 @@ nlohmann::json describe(const store::View& view, const Set& set, model::WallTime
       {"CanPromote", promotion(view, set, now).has_value()},
       {"IsStuck", row.move_to && !check_move(view, set, row.move_to)},
       {"Unchecked", nlohmann::json::array()},
+      {"IDs", nlohmann::json::array()},
+      {"Losers", nlohmann::json::array()},
       {"Copy", nullptr},
       {"Others", nlohmann::json::array()}};
   for (const auto& one : set.rows) {
+    json["IDs"].push_back(one->id.str());
     if (!one->driver) json["Unchecked"].push_back(one->name);
   }
   for (const model::StandbyCopy& copy : set.copies()) {
     if (copy != standing.copy) {
-      json["Others"].push_back(copy.node.str());
+      json[copy.keep_before != 0 ? "Losers" : "Others"].push_back(copy.node.str());
       continue;
     }
     json["Copy"] = {{"Node", copy.node.str()},

@@ -31,8 +31,13 @@ asio::awaitable<Result<std::vector<Found>>> look(api::Context& context, const Or
     if (!seen && seen.error().kind != ErrorKind::not_found) co_return fail(seen.error());
     const agent::SnapshotFacts facts = seen.value_or(agent::SnapshotFacts());
     SKEP_CO_TRY_ASSIGN(const agent::Volume volume, context.volumes.find(wanted.name));
-    found = {true,        facts.can_send,  facts.is_mounted,
-             volume.mark, facts.snapshots, seen.has_value()};
+    found = {true, facts.can_send,  facts.is_mounted, volume.mark, facts.snapshots,
+             "",   seen.has_value()};
+    for (const std::string& holder : volume.holders) {
+      const auto user = context.containers.find(holder);
+      if (user && (*user)->standalone && (*user)->has_process())
+        found.standalone_user = (*user)->name;
+    }
   }
   co_return all;
 }

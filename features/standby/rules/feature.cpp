@@ -30,12 +30,32 @@ Status validate(const model::ServiceSpec& spec) {
   return {};
 }
 
-void warn(const model::ServiceSpec*, const model::ServiceSpec& spec,
+void warn(const model::ServiceSpec* before, const model::ServiceSpec& spec,
           std::vector<std::string>& warnings) {
+  const bool had_label = before && period_of(before->labels);
+  if (had_label && !period_of(spec.labels))
+    warnings.push_back(spec.name + " loses its standby, and the copy is deleted");
   if (!period_of(spec.labels)) return;
+  if (before && !had_label)
+    warnings.push_back(spec.name +
+                       " has no standby until `skep standby ls` says ok; volumes from before the "
+                       "label need `skep standby convert " +
+                       spec.name + "`");
   for (const std::string& path : model::data_binds(spec.task, spec.labels))
     warnings.push_back("a standby doesn't copy " + path + ", which keeps " + spec.name +
                        " on its node; mount that read-only, or make it a volume");
+}
+
+// Whoever undoes a bad deploy doesn't mean to delete the standby.
+void keep_label(std::span<const model::ServiceSpec> present,
+                std::span<model::ServiceSpec> restored) {
+  for (const model::ServiceSpec& before : present) {
+    const auto after = std::ranges::find(restored, before.name, &model::ServiceSpec::name);
+    if (after == restored.end() || !period_of(before.labels)) continue;
+    model::ServiceSpec kept = *after;
+    kept.labels.emplace(kStandbyLabel, model::label_value(before.labels, kStandbyLabel));
+    if (validate(kept)) *after = std::move(kept);
+  }
 }
 
 // A task that no node could take over is drained like any other with local data.
@@ -103,6 +123,7 @@ constexpr model::FeatureLabel kLabels[] = {
 constinit const model::FeatureRules kRules = {
     .name = "standbys",
     .labels = kLabels,
+    .amend_rollback = &keep_label,
     .warn = &warn,
     .make_module = &make_rows,
     .moves_data_of = &moves_data_of,

@@ -129,7 +129,7 @@ bool is_leased(const store::View& view, const Set& set) {
 
 // Attempts that fail slowly use at most a fifth of the link.
 Nanoseconds backoff(const Standby& row) {
-  if (row.failures == 0) return {};
+  if (!has_failed(row) || row.failures == 0) return {};
   const Nanoseconds wait = std::min(seconds(1 << std::min(row.failures - 1, 5U)), kBackoffMax);
   return row.failures > 2 ? wait + 4 * row.took : wait;
 }
@@ -139,7 +139,7 @@ bool is_copy_due(const Set& set, NodeId to, WallTime now) {
   const StandbyCopy copy = set.copy_on(to).value_or(StandbyCopy());
   // The next copy should have arrived before this one is a period old.
   const Nanoseconds rest = row.period - std::max(row.period / 4, 2 * row.took);
-  return copy.snapshot == 0 || copy.keep_before != 0 || row.failure || row.lease ||
+  return copy.snapshot == 0 || copy.keep_before != 0 || has_failed(row) || row.lease ||
          now < copy.taken_at || now - copy.taken_at >= rest;
 }
 
@@ -147,11 +147,12 @@ std::optional<Job> next_move(const store::View& view, const Set& set, NodeId to,
   const Standby& row = set.latest();
   const std::optional<StandbyCopy> copy = set.copy_on(to);
   const bool is_close = copy && copy->snapshot != 0 && copy->taken_at == row.begun_at &&
-                        !row.failure && !row.lease && row.catch_ups > 0 &&
-                        now - row.ended_at < 2 * kShortCopy &&
+                        !row.lease && row.catch_ups > 0 && now - row.ended_at < 2 * kShortCopy &&
                         (row.took < kShortCopy || row.catch_ups >= kCatchUpsMax);
   if (!check_move(view, set, to)) return std::nullopt;
-  return make_job(set, is_close ? JobKind::switch_over : JobKind::copy, to, now);
+  Job job = make_job(set, is_close ? JobKind::switch_over : JobKind::copy, to, now);
+  job.actions.front().order.precedes_switch = !is_close;
+  return job;
 }
 
 }  // namespace

@@ -60,6 +60,9 @@ struct Subject {
         return refuse(Fault::other,
                       "exists there with other data; remove it if you don't need that");
     }
+    if (order.precedes_switch && !found.standalone_user.empty())
+      return refuse(Fault::other,
+                    "is in use by the container " + found.standalone_user + "; stop that");
     if (needs_unmounted(order.kind) && found.is_mounted)
       return refuse(Fault::other, "is still mounted by a container");
     if (wanted.needs != 0 &&

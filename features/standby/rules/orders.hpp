@@ -40,6 +40,8 @@ struct Order {
   Kind kind = Kind::check;
   uint64_t epoch = 0;
   std::vector<Volume> volumes{};
+  bool precedes_switch =
+      false;  // then it fails if a container has a volume that no lease would stop
 };
 
 // One volume's snapshot on its way to the other node.
@@ -56,7 +58,8 @@ struct Found {
   bool is_mounted = false;
   model::VolumeMark mark{};
   std::vector<std::string> snapshots{};
-  bool has_files = true;  // false: the node knows the volume, but its driver has lost it
+  std::string standalone_user{};  // the name of such a container that runs with it
+  bool has_files = true;          // false: the node knows the volume, but its driver has lost it
 };
 
 // A node carries out consecutive steps `take` together, at one moment.

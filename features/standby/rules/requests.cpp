@@ -63,8 +63,8 @@ struct Write {
     if (!stays) SKEP_TRY(check_move(draft, set, change.node));
     edit([&](Standby& row) {
       row.move_to = stays ? model::NodeId() : change.node;
+      if (!stays || !has_failed(row)) row.failure = {};
       row.failures = row.catch_ups = 0;
-      if (!stays) row.failure = {};
     });
     return {};
   }
@@ -197,6 +197,7 @@ struct Write {
           break;
         case JobKind::copy:
           note_copy(row);
+          if (row.catch_ups > 0 && row.failure.kind == Fault::other) return;  // see has_failed()
           break;
         case JobKind::switch_over:
         case JobKind::promote:

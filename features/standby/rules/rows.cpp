@@ -120,7 +120,8 @@ void retire(store::Draft& draft, Standby row) {
   // Whoever removes a service and then its volume wants the data gone. Otherwise the copies become spares,
   // unless the job `release` finds that the live volume is still there.
   if (!draft.get(model::record_id(row.node, row.name)) &&
-      !draft.service_by_name(row.services.front()) && !store::is_silent(draft, row.node))
+      !draft.service_by_name(row.services.front()) && !store::is_silent(draft, row.node) &&
+      row.failure.kind != model::StandbyFailure::Kind::replaced)
     row.driver.reset();
   for (StandbyCopy& copy : row.copies) {
     copy.obsolete = true;

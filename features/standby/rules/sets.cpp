@@ -124,7 +124,7 @@ std::string bind_of(const store::View& view, const Set& set) {
 
 bool may_be_promoted(const store::View& view, const Set& set) {
   const Standby& row = set.latest();
-  return store::is_silent(view, row.node) || (row.failure && row.failure.node == row.node);
+  return store::is_silent(view, row.node) || (has_failed(row) && row.failure.node == row.node);
 }
 
 bool is_allowed(const store::View& view, const Set& set, model::NodeId id) {
@@ -144,8 +144,8 @@ Status check_takeover(const store::View& view, const Set& set, model::NodeId id)
   if (!node) return fail(ErrorKind::conflict, "node " + id.str() + " has left the cluster");
   if (const std::string path = bind_of(view, set); !path.empty())
     return fail(ErrorKind::conflict,
-                "it also has data in " + path +
-                    ", which no standby copies; mount that read-only, or make it a volume");
+                set.latest().set + " also writes to " + path +
+                    ", and bind mounts aren't copied; mount that read-only, or make it a volume");
   return check_runs(view, set, node);
 }
 

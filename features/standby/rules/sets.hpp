@@ -38,6 +38,10 @@ Set set_of(const store::View& view, const store::Row<model::Standby>& row);
 // Reads all rows. The sets are sorted by their names.
 std::vector<Set> sets_in(const store::View& view);
 
+// Whether the row's last job has failed. While a set moves, `failure` stays until the switch succeeds.
+inline bool has_failed(const model::Standby& row) {
+  return row.failure && row.catch_ups == 0;
+}
 // Whether the node exists, and is ready.
 bool is_up(const store::View& view, model::NodeId node);
 // A bind mount that ties one of the set's replicas to their node, or "".

@@ -81,7 +81,7 @@ struct Assessment {
               : why);
       blame(standing.copy->node);
     } else if (why.empty()) {
-      standing.state = State::copying;
+      standing.state = set.is_checked() ? State::copying : State::checking;
     } else {
       report(State::none, row.set + " has no standby copy", why);
       blame(loser);
@@ -91,8 +91,7 @@ struct Assessment {
   void assess_takeover() {
     const Status usable = check_takeover(view, set, standing.copy->node);
     if (usable) return;
-    report(State::unusable, "the standby of " + row.set + " couldn't take over",
-           usable.error().message);
+    report(State::unusable, row.set + " can't start on its standby's node", usable.error().message);
     blame(standing.copy->node);
   }
 
@@ -123,7 +122,9 @@ struct Assessment {
       blame(row.node);
     } else if (row.failure.kind == Fault::replaced) {
       report_loss(State::replaced, row.set + " has lost its data on " + row.hostname,
-                  "accept the loss: remove the label skep.standby, and add it again");
+                  view.service_by_name(row.services.front())
+                      ? "accept the loss: remove the label skep.standby, and add it again"
+                      : "remove the volume, which makes the copy a spare");
     } else if (row.failure.kind == Fault::unconverted && !set.is_checked()) {
       report(State::unconverted, row.set + " has no standby copy",
              row.failure.text + "; `" + convert + "` mends that, and stops the service meanwhile",

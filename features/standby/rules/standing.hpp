@@ -10,6 +10,7 @@ namespace skep::standby {
 struct Standing {
   enum class State : uint8_t {
     ok,
+    checking,     // its node hasn't said yet whether it can send the volumes
     copying,      // the first copy is on its way
     moving,       // to another node
     behind,       // by more than its period
@@ -27,8 +28,9 @@ struct Standing {
   model::Nanoseconds age{};
   std::optional<status::Problem> problem{};
 };
-inline constexpr std::array<std::string_view, 9> kStateNames = {
-    "ok", "copying", "moving", "behind", "unusable", "none", "unconverted", "replaced", "down"};
+inline constexpr std::array<std::string_view, 10> kStateNames = {
+    "ok",       "checking", "copying",     "moving",   "behind",
+    "unusable", "none",     "unconverted", "replaced", "down"};
 
 // Requires: the set isn't retired.
 Standing standing_of(const store::View& view, const Set& set, model::WallTime now);

@@ -145,6 +145,13 @@ def test_services_break():
     node1.skep("service rm nowhere greedy shop")
 
 
+def test_a_standby_finds_no_node():
+    with fires(StandbyMissing="alone.1"):
+        create("alone", "--label skep.standby=1m --constraint node.hostname==node1 --mount source=alone,target=/alone")
+    node1.skep("service rm alone")
+    eventually(lambda: node1.skep("volume rm alone"))
+
+
 def test_backups_fail():
     with fires(DataNotBackedUp="of the volumes", BackupMissing="backup"):
         create("keeper", "--mount source=kept,target=/kept")
@@ -204,6 +211,6 @@ def test_managers_die():
         node2.playground("crash")
 
 
-@after(test_services_break, test_backups_fail, test_a_worker_cannot_renew_its_certificate, test_a_machine_breaks, test_managers_die)
+@after(test_services_break, test_a_standby_finds_no_node, test_backups_fail, test_a_worker_cannot_renew_its_certificate, test_a_machine_breaks, test_managers_die)
 def test_every_alert_has_fired():
     assert fired == set(re.findall(r"alert: Skep(\w+)", (SHIPPED / "alerts.yml").read_text())), "the alerts that fired"

@@ -100,6 +100,25 @@ def test_a_lost_disk_is_noticed_between_two_copies_on_either_node():
 
 
 @pytest.mark.endurance
+def test_a_drain_stops_nothing_while_another_container_keeps_the_volume_and_a_rollback_keeps_the_label():
+    serve("held", options="--label skep.standby=5s")
+    first, second = places("held")
+    task = node1.running("held")[0]["ID"]
+    first.skep(f"run -d --name peek --stop-signal KILL -v held_data:/data:ro {BUSYBOX} sleep 1d")
+    node1.set_availability(first, "drain")
+    eventually(lambda: standby("held")["Problem"], Matching(f"can't leave {first}: .* in use by the container peek"))
+    assert node1.running("held")[0]["ID"] == task
+    first.skep("rm -f peek")
+    eventually(lambda: standby("held")["Hostname"], second.name)
+    node1.set_availability(first, "active")
+    assert "loses its standby" in node1.skep("service update -d --label-rm skep.standby held", stderr=-2)
+    assert "skep standby convert" in node1.skep("service update -d --label-add skep.standby=5s held", stderr=-2)
+    node1.skep("service rollback -d held")
+    assert node1.get("/services/held")["Spec"]["Labels"]["skep.standby"] == "5s"
+    node1.skep("service rm held")
+
+
+@pytest.mark.endurance
 @needs("restic")
 def test_a_backup_reads_a_snapshot_and_pauses_for_less_than_a_second(tmp_path):
     repository = Repository(tmp_path / "repository").init()

@@ -35,7 +35,7 @@ def places(name, manager=node1, **deadline):
     """Waits until the service's standby is well, and returns the nodes of the live volume and of the copy."""
     def look():
         one = standby(name, manager)
-        assert one["State"] == "ok" and not one["Others"] and not one["Failure"], one
+        assert one["State"] == "ok" and not one["Others"] + one["Losers"] and not one["Failure"], one
         assert manager.state_of(node_named(one["Copy"]["Hostname"])) == "ready"
         return node_named(one["Hostname"]), node_named(one["Copy"]["Hostname"])
     return eventually(look, **deadline)
