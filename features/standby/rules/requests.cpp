@@ -197,7 +197,9 @@ struct Write {
           break;
         case JobKind::copy:
           note_copy(row);
-          if (row.catch_ups > 0 && row.failure.kind == Fault::other) return;  // see has_failed()
+          if (row.catch_ups > 0 && row.failure.kind == Fault::other &&
+              check_move(draft, set, change.node))
+            return;  // see has_failed()
           break;
         case JobKind::switch_over:
         case JobKind::promote:

@@ -216,6 +216,7 @@ void Machines::with_users_stopped(const Place& place, model::NodeId moved_to,
 }
 
 Result<std::vector<std::string>> Machines::move(const Place& from, model::NodeId to) {
+  obey();  // a node refuses the move if a task has created the volume meanwhile
   SKEP_TRY_ASSIGN(const auto names, planner::volumes_to_move(view(), from.name, from.node, to));
   SKEP_TRY(planner::check_no_copies(view(), names, *view().node(to)));
   for (const std::string& name : names) {
