@@ -122,7 +122,8 @@ bool is_leased(const store::View& view, const Set& set) {
   const std::vector<std::string> names = set.names();
   return nullptr != view.first<model::VolumeLease>([&](const model::VolumeLease& lease) {
     return lease.id != set.latest().lease &&
-           (lease.lasting || (lease.node == set.latest().node && lease.excludes_tasks())) &&
+           (lease.lasting || ((lease.node == set.latest().node || set.copy_on(lease.node)) &&
+                              lease.excludes_tasks())) &&
            std::ranges::find_first_of(lease.volumes, names) != lease.volumes.end();
   });
 }
@@ -194,6 +195,7 @@ Result<NodeId> choose_target(const store::View& view, const Set& set, WallTime n
 std::optional<Job> next_job(const store::View& view, const Set& set, WallTime now) {
   const Standby& row = set.latest();
   if (row.ended_at < row.begun_at && now - row.begun_at < kForeignJobGrace) return std::nullopt;
+  if (is_leased(view, set)) return std::nullopt;
   const bool is_ready = is_up(view, row.node);
   for (const StandbyCopy& copy : set.copies()) {
     // While the data's node is away, any copy may be all that is left. A retired one then becomes a spare.
@@ -201,7 +203,7 @@ std::optional<Job> next_job(const store::View& view, const Set& set, WallTime no
     if (copy.obsolete && may_go && is_up(view, copy.node) && now - copy.failed_at >= kDropRetry)
       return make_job(set, JobKind::drop, copy.node, now);
   }
-  if (!is_ready || now - row.ended_at < backoff(row) || is_leased(view, set)) return std::nullopt;
+  if (!is_ready || now - row.ended_at < backoff(row)) return std::nullopt;
   if (row.retired)
     return row.driver ? std::optional(make_job(set, JobKind::release, {}, now)) : std::nullopt;
   if (!set.is_checked()) return make_job(set, JobKind::check, {}, now);

@@ -141,7 +141,13 @@ void tidy(store::Draft& draft, Standby row) {
   };
   const bool has_node = follow(row.node, row.hostname);
   for (StandbyCopy& copy : std::exchange(row.copies, {})) {
-    if (follow(copy.node, copy.hostname)) row.copies.push_back(copy);
+    // A restore can fill a copy that is sealed. From then on that is other data.
+    const store::Row<VolumeRecord> other = draft.get(model::record_id(copy.node, row.name));
+    if (other && other->filled) {
+      interrupt(draft, row);
+    } else if (follow(copy.node, copy.hostname)) {
+      row.copies.push_back(copy);
+    }
   }
   if (store::is_silent(draft, row.move_to) || store::is_silent(draft, row.node)) row.move_to = {};
   if (row.retired && row.copies.empty() && (!row.driver || !has_node)) return draft.erase(row.id);

@@ -306,6 +306,7 @@ Result<backup::RestorePlan> Machines::restore(const StoredBackup& from, backup::
     }
     if (!disks.contains(place_of(target)))
       extras[place_of(target)] = {.can_send = target.driver.name == model::kSnapshotVolumeDriver};
+    extras[place_of(target)].mark.role = model::VolumeMark::Role::live;
     disks[place_of(target)] = tokens_of(entry);
     model::VolumeNews filled{model::VolumeNews::Kind::filled,
                              {.name = target.name, .node = target.node, .labels = target.labels}};

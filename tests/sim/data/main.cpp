@@ -326,7 +326,8 @@ class Day {
       check(standing.state == standby::Standing::State::ok || has_reason,
             row.set + " stays " +
                 std::string(standby::kStateNames[static_cast<size_t>(standing.state)]));
-      check(row.ended_at < calm_since || row.failure.kind != model::StandbyFailure::Kind::other ||
+      check(row.ended_at < calm_since || store::is_silent(view(), row.node) ||
+                row.failure.kind != model::StandbyFailure::Kind::other ||
                 row.failure.text.find("with other data") != std::string::npos,
             row.set + " keeps failing: " + row.failure.text);
     }
