@@ -21,6 +21,7 @@
 //   jobs [N]                          the leader runs the standbys' jobs, or stalls after N actions
 //   resume                            the stalled jobs go on
 //   switch NAME N | promote NAME      as `skep standby`, for the replica NAME; also `convert NAME`
+//   save | load                       the standbys, claims and records go back to how they were saved
 //   standbys | wait MINUTES           shows them; lets time pass
 //
 // A command that changes something answers with the tasks that have started, and what they found.
@@ -117,6 +118,8 @@ class BackupScript {
         {"delete", [&] { machines_->disks.erase(place()); }},
         {"new-cluster", [&] { machines_->replace_cluster(index(1) + 1, words.at(2)); }},
         {"backup", [&] { back_up(words.size() > 1 ? words[1] : ""); }},
+        {"save", [&] { saved_ = world().store().snapshot(); }},
+        {"load", [&] { load(); }},
         {"write", [&] { write_as(words.at(1)); }},
         {"jobs", [&] { run_jobs(words, 1); }},
         {"resume", [&] { standbys_->resume(), run_jobs(words, 1); }},
@@ -161,6 +164,21 @@ class BackupScript {
     return standby::set_of(view(), view().first<model::Standby>([&](const auto& row) {
       return row.set == name && !row.retired;
     }));
+  }
+
+  template <class T>
+  void load_table(store::Draft& draft) {
+    view().each<T>([&](const auto& row) { draft.erase(row->id); });
+    saved_->each<T>([&](const auto& row) { draft.put(*row); });
+  }
+
+  // Requires: no task runs.
+  void load() {
+    world().ask([&](store::Draft& draft) {
+      load_table<model::VolumeRecord>(draft);
+      load_table<model::VolumeClaim>(draft);
+      load_table<model::Standby>(draft);
+    });
   }
 
   void write_as(const std::string& service) {
@@ -272,6 +290,7 @@ class BackupScript {
 
   std::optional<sim::Machines> machines_;
   std::optional<sim::Standbys> standbys_;
+  std::shared_ptr<const store::View> saved_;
   std::string output_;
 };
 

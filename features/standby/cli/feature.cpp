@@ -113,7 +113,7 @@ Status switch_over(const Daemon& daemon, const Json& set, const std::string& to)
 }
 
 Status promote(const Daemon& daemon, const std::string& argument, bool force) {
-  SKEP_TRY_ASSIGN(const Json set, find_set(daemon, argument, "down replaced"));
+  SKEP_TRY_ASSIGN(const Json set, find_set(daemon, argument, "down replaced disputed"));
   const std::string name = text_at(set, "/Name"), from = text_at(set, "/Hostname"),
                     to = text_at(set, "/Copy/Hostname");
   const bool can_promote = cli::flag_at(set, "/CanPromote");
@@ -127,6 +127,11 @@ Status promote(const Daemon& daemon, const std::string& argument, bool force) {
           "write there. When {1} returns, it keeps its data as the volume {3}.spare-DATE",
           seconds_at(set, "/Copy/Age"), from, name, texts_at(set, "/Volumes").front());
     }
+    if (text_at(set, "/State") == "disputed")
+      warning = fmt::format(
+          "{} will start on {}, with the data that it had there. Its present data on {} becomes a "
+          "spare volume",
+          name, to, from);
     warning = model::printable(warning) + ".";
     if (force) cli::say("WARNING: " + warning);
     if (!force && !cli::confirmed(warning.c_str()))
@@ -273,7 +278,7 @@ Result<Strings> covers(const Daemon& daemon, const std::string& node) {
   Strings names;
   for (const Json& set : all) {
     const bool is_standby = text_at(set, "/Copy/Node") == node;
-    if (is_standby && model::is_among(text_at(set, "/State"), "down replaced"))
+    if (is_standby && model::is_among(text_at(set, "/State"), "down replaced disputed"))
       return fail(ErrorKind::precondition,
                   "it may have the last copy of " + text_at(set, "/Name") +
                       ": see `skep standby ls`, or pass --abandon-volumes");

@@ -132,9 +132,8 @@ class Runner {
     StandbyFailure failure = co_await call.open(context_, "order", action.order);
     if (!failure) failure = co_await call.finish();
     labels_ = std::move(call.outcome.labels);
-    // What the second node says must not discredit the live volumes.
-    if (action.node == job_.begin.node && failure &&
-        failure.kind != StandbyFailure::Kind::lacks_base)
+    // Only the node with the live volumes can say that they need a conversion.
+    if (action.node == job_.begin.node && failure.kind == StandbyFailure::Kind::unconverted)
       failure.kind = StandbyFailure::Kind::other;
     co_return failure;
   }

@@ -1,6 +1,7 @@
 // A node's half of the jobs. rules/orders.hpp decides, and agent::VolumeSnapshots acts.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/base/text.hpp"
+#include "core/rules/project_folders.hpp"
 #include "daemon/agent/images/task_images.hpp"
 #include "daemon/agent/volumes/volume_snapshots.hpp"
 #include "daemon/api/handler/json_text.hpp"
@@ -31,8 +32,14 @@ asio::awaitable<Result<std::vector<Found>>> look(api::Context& context, const Or
     if (!seen && seen.error().kind != ErrorKind::not_found) co_return fail(seen.error());
     const agent::SnapshotFacts facts = seen.value_or(agent::SnapshotFacts());
     SKEP_CO_TRY_ASSIGN(const agent::Volume volume, context.volumes.find(wanted.name));
-    found = {true, facts.can_send,  facts.is_mounted, volume.mark, facts.snapshots,
-             "",   seen.has_value()};
+    found = {true, facts.can_send, facts.is_mounted, volume.mark, facts.snapshots,
+             "",   false,          seen.has_value()};
+    if (wanted.replaces_upload && volume.mark.standby.empty() &&
+        volume.labels.contains(model::kStackFolderLabel)) {
+      SKEP_CO_TRY_ASSIGN(const std::string why_taken,
+                         co_await context.copies.why_taken(wanted.name));
+      found.is_upload = why_taken.empty();
+    }
     for (const std::string& holder : volume.holders) {
       const auto user = context.containers.find(holder);
       if (user && (*user)->standalone && (*user)->has_process())

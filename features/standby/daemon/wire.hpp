@@ -36,7 +36,7 @@ struct ImageWish {
 };
 
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(Order::Volume, name, standby, needs, keeps,
-                                                keep_before, driver, labels)
+                                                keep_before, driver, labels, replaces_upload)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(Order, kind, epoch, volumes, precedes_switch)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(Transfer, name, standby, epoch, base)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(Outcome, kind, text, labels)

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/rules/local_volumes.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::standby {
@@ -22,7 +23,8 @@ constexpr minutes kCandidateRetry{1};    // meanwhile a worse node keeps its cop
 constexpr seconds kShortCopy{3};
 constexpr uint32_t kCatchUpsMax = 3;
 
-Action order_for(const Set& set, const model::StandbyChange& job, Order::Kind kind) {
+Action order_for(const store::View& view, const Set& set, const model::StandbyChange& job,
+                 Order::Kind kind) {
   const bool is_for_copy = kind >= Order::Kind::verify_copy;
   Action action{.node = is_for_copy ? job.node : set.latest().node, .order = {kind, job.epoch}};
   for (const store::Row<Standby>& row : set.rows) {
@@ -42,12 +44,14 @@ Action order_for(const Set& set, const model::StandbyChange& job, Order::Kind ki
         volume.needs = copy.snapshot;
       }
     }
+    const store::Row<model::VolumeRecord> there = view.get(model::record_id(job.node, row->name));
+    volume.replaces_upload = kind == Order::Kind::prepare && there && there->unwritten;
     action.order.volumes.push_back(std::move(volume));
   }
   return action;
 }
 
-Job make_job(const Set& set, JobKind kind, NodeId node, WallTime now) {
+Job make_job(const store::View& view, const Set& set, JobKind kind, NodeId node, WallTime now) {
   Job job{{.job = kind,
            .epoch = static_cast<uint64_t>(std::max<int64_t>(0, now.unix_ns / 1'000'000)),
            .node = node},
@@ -57,10 +61,11 @@ Job make_job(const Set& set, JobKind kind, NodeId node, WallTime now) {
     job.begin.epoch = std::max(job.begin.epoch, row->epoch + 1);
   }
   const auto add = [&](Order::Kind order) {
-    job.actions.push_back(order_for(set, job.begin, order));
+    job.actions.push_back(order_for(view, set, job.begin, order));
   };
   const auto add_transfers = [&] {
-    for (const Order::Volume& one : order_for(set, job.begin, Order::Kind::prepare).order.volumes)
+    for (const Order::Volume& one :
+         order_for(view, set, job.begin, Order::Kind::prepare).order.volumes)
       job.actions.push_back({.kind = Action::Kind::transfer,
                              .node = set.latest().node,
                              .transfer = {one.name, one.standby, job.begin.epoch, one.needs}});
@@ -128,11 +133,11 @@ bool is_leased(const store::View& view, const Set& set) {
   });
 }
 
-// Attempts that fail slowly use at most a fifth of the link.
+// Attempts that fail slowly leave the link to others for a while.
 Nanoseconds backoff(const Standby& row) {
   if (!has_failed(row) || row.failures == 0) return {};
   const Nanoseconds wait = std::min(seconds(1 << std::min(row.failures - 1, 5U)), kBackoffMax);
-  return row.failures > 2 ? wait + 4 * row.took : wait;
+  return row.failures > 2 ? wait + std::min<Nanoseconds>(4 * row.took, minutes(5)) : wait;
 }
 
 bool is_copy_due(const Set& set, NodeId to, WallTime now) {
@@ -151,7 +156,7 @@ std::optional<Job> next_move(const store::View& view, const Set& set, NodeId to,
                         !row.lease && row.catch_ups > 0 && now - row.ended_at < 2 * kShortCopy &&
                         (row.took < kShortCopy || row.catch_ups >= kCatchUpsMax);
   if (!check_move(view, set, to)) return std::nullopt;
-  Job job = make_job(set, is_close ? JobKind::switch_over : JobKind::copy, to, now);
+  Job job = make_job(view, set, is_close ? JobKind::switch_over : JobKind::copy, to, now);
   job.actions.front().order.precedes_switch = !is_close;
   return job;
 }
@@ -201,20 +206,26 @@ std::optional<Job> next_job(const store::View& view, const Set& set, WallTime no
     // While the data's node is away, any copy may be all that is left. A retired one then becomes a spare.
     const bool may_go = row.retired ? !row.driver || !is_ready : is_ready || copy.keep_before != 0;
     if (copy.obsolete && may_go && is_up(view, copy.node) && now - copy.failed_at >= kDropRetry)
-      return make_job(set, JobKind::drop, copy.node, now);
+      return make_job(view, set, JobKind::drop, copy.node, now);
   }
   if (!is_ready || now - row.ended_at < backoff(row)) return std::nullopt;
   if (row.retired)
-    return row.driver ? std::optional(make_job(set, JobKind::release, {}, now)) : std::nullopt;
-  if (!set.is_checked()) return make_job(set, JobKind::check, {}, now);
+    return row.driver ? std::optional(make_job(view, set, JobKind::release, {}, now))
+                      : std::nullopt;
+  if (!set.is_checked()) return make_job(view, set, JobKind::check, {}, now);
+  if (is_disputed(row) && set.copy_on(row.failure.node))
+    return is_up(view, row.failure.node)
+               ? std::optional(make_job(view, set, JobKind::check, row.failure.node, now))
+               : std::nullopt;
   if (row.move_to || view.node(row.node)->is_drained()) {
     const Result<NodeId> to = row.move_to ? row.move_to : choose_refuge(view, set);
     if (auto job = to ? next_move(view, set, *to, now) : std::nullopt) return job;
   }
   const Result<NodeId> target = choose_target(view, set, now);
-  if (target && is_copy_due(set, *target, now)) return make_job(set, JobKind::copy, *target, now);
+  if (target && is_copy_due(set, *target, now))
+    return make_job(view, set, JobKind::copy, *target, now);
   if (now - row.ended_at < kVerifyPeriod) return std::nullopt;
-  return make_job(set, JobKind::check, target.value_or(NodeId()), now);
+  return make_job(view, set, JobKind::check, target.value_or(NodeId()), now);
 }
 
 Result<Job> promotion(const store::View& view, const Set& set, WallTime now) {
@@ -235,7 +246,7 @@ Result<Job> promotion(const store::View& view, const Set& set, WallTime now) {
   if (!copy)
     return fail(ErrorKind::conflict, row.set + " has no whole standby copy; restore a backup");
   SKEP_TRY(check_takeover(view, set, copy->node));
-  return make_job(set, JobKind::promote, copy->node, now);
+  return make_job(view, set, JobKind::promote, copy->node, now);
 }
 
 }  // namespace skep::standby

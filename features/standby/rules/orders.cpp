@@ -38,6 +38,14 @@ struct Subject {
   }
   bool is_marked() const { return found.mark.standby == wanted.standby; }
   bool is_ours() const { return is_marked() || (found.mark.standby.empty() && !epochs().empty()); }
+  // Whether nothing of what has its name needs to be kept.
+  bool starts_anew() const { return found.exists && (!found.has_files || found.is_upload); }
+  // Whether it has been the live volume after all that the rows know, as when they are from an older state.
+  bool has_taken_over() const {
+    return is_marked() && found.has_files && found.mark.role == Role::live &&
+           found.mark.epoch >= wanted.keep_before && !wanted.keeps.empty() &&
+           found.mark.epoch > std::ranges::max(wanted.keeps);
+  }
   std::string snapshot(uint64_t epoch) const { return snapshot_name(wanted.standby, epoch); }
 
   model::StandbyFailure refusal() const {
@@ -56,10 +64,12 @@ struct Subject {
         return refuse(Fault::unconverted, "has a driver that can't send snapshots");
     } else if (!is_ours()) {
       if (order.kind == Kind::drop) return {};
-      if (found.exists && wanted.needs == 0)
+      if (found.exists && wanted.needs == 0 && !found.is_upload)
         return refuse(Fault::other,
                       "exists there with other data; remove it if you don't need that");
     }
+    if (has_taken_over() && (order.kind == Kind::prepare || order.kind == Kind::verify_copy))
+      return refuse(Fault::replaced, "has been in use there since its last copy");
     if (order.precedes_switch && !found.standalone_user.empty())
       return refuse(Fault::other,
                     "is in use by the container " + found.standalone_user + "; stop that");
@@ -72,10 +82,9 @@ struct Subject {
   }
 
   void mark(Role role, std::vector<Step>& steps) const {
-    steps.push_back(
-        {.kind = found.exists && found.has_files ? Step::Kind::mark : Step::Kind::create,
-         .volume = wanted.name,
-         .mark = {wanted.standby, order.epoch, role}});
+    steps.push_back({.kind = found.exists && !starts_anew() ? Step::Kind::mark : Step::Kind::create,
+                     .volume = wanted.name,
+                     .mark = {wanted.standby, order.epoch, role}});
   }
 
   void prune(const std::vector<uint64_t>& keeps, std::vector<Step>& steps) const {
@@ -93,7 +102,11 @@ struct Subject {
     const std::string name = wanted.name.substr(0, kNameBytesMax) +
                              (wanted.name.size() > kNameBytesMax ? wanted.standby.substr(17) : "") +
                              ".spare-" + model::replace_all(time, ":", "");
-    const bool is_kept = !is_marked() || found.mark.epoch < wanted.keep_before;
+    // The rows forget a node that leaves, and with it the switch that has sealed its volume.
+    const bool is_forgotten = found.mark.role == Role::sealed && order.kind == Kind::prepare &&
+                              wanted.needs == 0 &&
+                              std::ranges::count(wanted.keeps, found.mark.epoch) == 0;
+    const bool is_kept = !is_marked() || is_forgotten || found.mark.epoch < wanted.keep_before;
     if (found.mark.role == Role::live || (found.mark.role == Role::sealed && is_kept)) {
       const std::string present =
           std::string(kSnapshotPrefix) + "spare-" + std::to_string(order.epoch);
@@ -107,16 +120,32 @@ struct Subject {
   }
 };
 
-// The snapshot that the order names. After a restore of an older state of the cluster, the node may have
-// only newer ones; then it is the newest that all volumes have. Returns 0 if there is none.
-uint64_t snapshot_to_activate(const std::vector<Subject>& all) {
+// The epochs of the snapshots that all volumes have.
+std::set<uint64_t> whole_snapshots(const std::vector<Subject>& all) {
   std::set<uint64_t> common = all.front().epochs();
   for (const Subject& one : all)
     std::erase_if(common, [own = one.epochs()](uint64_t epoch) { return !own.contains(epoch); });
+  return common;
+}
+
+// The snapshot that the order names. After a restore of an older state of the cluster, the node may have
+// only newer ones; then it is the newest whole one. Returns 0 if there is none.
+uint64_t snapshot_to_activate(const std::vector<Subject>& all) {
+  const std::set<uint64_t> whole = whole_snapshots(all);
   const uint64_t named = all.front().wanted.needs;
-  return common.contains(named)                       ? named
-         : common.empty() || *common.rbegin() < named ? 0
-                                                      : *common.rbegin();
+  return whole.contains(named)                      ? named
+         : whole.empty() || *whole.rbegin() < named ? 0
+                                                    : *whole.rbegin();
+}
+
+// For the same reason, a copy that has none of the snapshots that the rows list keeps its newest.
+std::vector<uint64_t> snapshots_to_keep(const Subject& one, const std::vector<Subject>& all) {
+  const std::set<uint64_t> own = one.epochs(), whole = whole_snapshots(all);
+  std::vector<uint64_t> keeps = one.wanted.keeps;
+  if (one.order.kind == Kind::prepare && !own.empty() &&
+      std::ranges::find_first_of(keeps, own) == keeps.end())
+    keeps.push_back(*(whole.empty() ? own : whole).rbegin());
+  return keeps;
 }
 
 }  // namespace
@@ -133,17 +162,22 @@ tl::expected<std::vector<Step>, model::StandbyFailure> steps_for(const Order& or
     all.push_back({order, order.volumes[at], found[at]});
     if (const model::StandbyFailure refusal = all.back().refusal()) return tl::unexpected(refusal);
   }
+  std::vector<Step> steps;
+  if (order.kind == Kind::activate && std::ranges::all_of(all, &Subject::has_taken_over)) {
+    for (const Subject& one : all)
+      one.mark(Role::live, steps);  // its files are newer than any snapshot
+    return steps;
+  }
   const uint64_t active = order.kind == Kind::activate ? snapshot_to_activate(all) : 0;
   if (order.kind == Kind::activate && active == 0)
     return tl::unexpected(
         model::StandbyFailure{Fault::lacks_base, {}, "the copy lacks its snapshot"});
-  std::vector<Step> steps;
   for (const Subject& one : all) {
     const std::string& name = one.wanted.name;
     if (only_reads(order.kind) || (!one.is_ours() && order.kind == Kind::drop)) continue;
-    if (!one.found.has_files) steps.push_back({Step::Kind::discard, name});
-    if (!one.found.has_files && order.kind == Kind::drop) continue;
-    if (order.kind >= Kind::prepare && one.found.exists && one.found.has_files)
+    if (one.starts_anew()) steps.push_back({Step::Kind::discard, name});
+    if (one.starts_anew() && order.kind == Kind::drop) continue;
+    if (order.kind >= Kind::prepare && one.found.exists && !one.starts_anew())
       one.set_aside(now, steps);
     one.mark(order.kind >= Kind::prepare ? Role::copy
              : order.kind == Kind::seal  ? Role::sealed
@@ -154,8 +188,8 @@ tl::expected<std::vector<Step>, model::StandbyFailure> steps_for(const Order& or
     } else if (order.kind == Kind::activate) {
       steps.push_back({Step::Kind::revert, name, one.snapshot(active)});
       one.mark(Role::sealed, steps);
-    } else {
-      one.prune(one.wanted.keeps, steps);
+    } else if (!one.starts_anew()) {
+      one.prune(snapshots_to_keep(one, all), steps);
     }
     if (order.kind == Kind::release) steps.push_back({Step::Kind::mark, name});
   }

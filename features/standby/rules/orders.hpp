@@ -4,6 +4,7 @@
 //
 //   - It refuses an order with a lower epoch than it has seen for that volume.
 //   - It never changes a volume that isn't the order's, whatever its name.
+//   - It doesn't give up a volume that has become the live one without the rows' knowledge.
 //   - Before a volume becomes a copy or is removed, it keeps all data that may exist nowhere else.
 //
 // The steps are in such an order that the node may crash after any of them. Pure; any thread.
@@ -36,6 +37,8 @@ struct Order {
     uint64_t keep_before = 0;            // see model::StandbyCopy
     model::VolumeDriverConfig driver{};  // with `labels`, for a copy that is missing
     model::Labels labels{};
+    bool replaces_upload =
+        false;  // the managers know the node's volume as a project's folder without data
   };
   Kind kind = Kind::check;
   uint64_t epoch = 0;
@@ -59,6 +62,7 @@ struct Found {
   model::VolumeMark mark{};
   std::vector<std::string> snapshots{};
   std::string standalone_user{};  // the name of such a container that runs with it
+  bool is_upload = false;         // it is such a folder, and the node too finds it unwritten
   bool has_files = true;          // false: the node knows the volume, but its driver has lost it
 };
 

@@ -124,7 +124,8 @@ std::string bind_of(const store::View& view, const Set& set) {
 
 bool may_be_promoted(const store::View& view, const Set& set) {
   const Standby& row = set.latest();
-  return store::is_silent(view, row.node) || (has_failed(row) && row.failure.node == row.node);
+  return store::is_silent(view, row.node) || is_disputed(row) ||
+         (has_failed(row) && row.failure.node == row.node);
 }
 
 bool is_allowed(const store::View& view, const Set& set, model::NodeId id) {
@@ -162,7 +163,7 @@ Status check_candidate(const store::View& view, const Set& set,
   for (const store::Row<Standby>& row : set.rows) {
     const auto record = view.get(model::record_id(node->id, row->name));
     const auto own = std::ranges::find(row->copies, node->id, &StandbyCopy::node);
-    if (record && record->state != model::VolumeRecord::State::gone)
+    if (record && record->state != model::VolumeRecord::State::gone && !record->unwritten)
       return refuse("it has another volume " + row->name);
     if (own == row->copies.end() ? store::nodes_with_copy(view, row->name).contains(node->id)
                                  : own->obsolete)

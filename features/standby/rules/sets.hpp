@@ -42,6 +42,10 @@ std::vector<Set> sets_in(const store::View& view);
 inline bool has_failed(const model::Standby& row) {
   return row.failure && row.catch_ups == 0;
 }
+// Whether the standby's node says that it has had the live volume since. Copying then waits for a person.
+inline bool is_disputed(const model::Standby& row) {
+  return row.failure.kind == model::StandbyFailure::Kind::replaced && row.failure.node != row.node;
+}
 // Whether the node exists, and is ready.
 bool is_up(const store::View& view, model::NodeId node);
 // A bind mount that ties one of the set's replicas to their node, or "".

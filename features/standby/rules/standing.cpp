@@ -120,6 +120,12 @@ struct Assessment {
                       (may_return ? ", which is down" : ", which has left"),
                   may_return ? "bring that node back" : "");
       blame(row.node);
+    } else if (is_disputed(row)) {
+      report(State::disputed,
+             row.set + " may run on old data, as after a restore of the cluster's state",
+             failure_text(view, row) + "; to use that data, run `skep standby promote " + row.set +
+                 "`; to keep the present data, remove the label skep.standby, and add it again");
+      standing.problem->level = status::Level::critical;
     } else if (row.failure.kind == Fault::replaced) {
       report_loss(State::replaced, row.set + " has lost its data on " + row.hostname,
                   view.service_by_name(row.services.front())

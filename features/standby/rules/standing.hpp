@@ -18,6 +18,7 @@ struct Standing {
     none,         // there is no copy, and something keeps it so
     unconverted,  // a volume's driver can't send it
     replaced,     // a volume is gone from its node
+    disputed,     // see is_disputed()
     down,         // its node is
   };
   State state = State::ok;
@@ -28,9 +29,9 @@ struct Standing {
   model::Nanoseconds age{};
   std::optional<status::Problem> problem{};
 };
-inline constexpr std::array<std::string_view, 10> kStateNames = {
-    "ok",       "checking", "copying",     "moving",   "behind",
-    "unusable", "none",     "unconverted", "replaced", "down"};
+inline constexpr std::array<std::string_view, 11> kStateNames = {
+    "ok",   "checking",    "copying",  "moving",   "behind", "unusable",
+    "none", "unconverted", "replaced", "disputed", "down"};
 
 // Requires: the set isn't retired.
 Standing standing_of(const store::View& view, const Set& set, model::WallTime now);

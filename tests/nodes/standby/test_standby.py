@@ -2,6 +2,8 @@
 
 SPDX-License-Identifier: Apache-2.0
 """
+import json
+
 import pytest
 
 from backups import Repository, back_up
@@ -104,7 +106,7 @@ def test_a_drain_stops_nothing_while_another_container_keeps_the_volume_and_a_ro
     serve("held", options="--label skep.standby=5s")
     first, second = places("held")
     task = node1.running("held")[0]["ID"]
-    first.skep(f"run -d --name peek --stop-signal KILL -v held_data:/data:ro {BUSYBOX} sleep 1d")
+    first.skep(f"run -d --name peek -v held_data:/data:ro {BUSYBOX} sleep 1d")
     node1.set_availability(first, "drain")
     eventually(lambda: standby("held")["Problem"], Matching(f"can't leave {first}: .* in use by the container peek"))
     assert node1.running("held")[0]["ID"] == task
@@ -116,6 +118,24 @@ def test_a_drain_stops_nothing_while_another_container_keeps_the_volume_and_a_ro
     node1.skep("service rollback -d held")
     assert node1.get("/services/held")["Spec"]["Labels"]["skep.standby"] == "5s"
     node1.skep("service rm held")
+
+
+@pytest.mark.endurance
+def test_a_project_folder_that_is_first_written_after_a_switch_replaces_its_old_upload(tmp_path):
+    (tmp_path / "files").mkdir()
+    (tmp_path / "files/uploaded").write_text("uploaded")
+    (tmp_path / "compose.yaml").write_text(json.dumps({"volumes": {"data": None}, "services": {"app": {
+        "image": BUSYBOX, "command": "sleep 1d", "stop_signal": "KILL", "volumes": ["./files:/files", "data:/data"],
+        "deploy": {"labels": {"skep.standby": "5s"}, "placement": {"constraints": ["node.role==worker"]}}}}}))
+    node1.skep("stack deploy -c compose.yaml late", cwd=tmp_path)
+    first, second = places("late_app")
+    node1.skep("standby switch late_app")
+    inside("late_app", "echo written >/files/written")
+    eventually(lambda: len(standby("late_app")["Volumes"]), 2)
+    assert places("late_app") == (second, first)
+    node1.skep("standby switch late_app")
+    assert inside("late_app", "cat /files/written /files/uploaded") == "written\nuploaded"
+    node1.skep("stack rm late")
 
 
 @pytest.mark.endurance
