@@ -292,6 +292,8 @@ Result<backup::RestorePlan> Machines::restore(const StoredBackup& from, backup::
     users.emplace(target.node, target.name);
     for (const model::NodeId node : target.other_nodes) users.emplace(node, target.name);
   }
+  if (view().first<model::VolumeLease>([](const auto&) { return true; }))
+    return fail(ErrorKind::conflict, "a switch has a lease, which may be of the same volume");
   std::vector<model::VolumeLeaseId> leases;
   for (const auto& [node, name] : users) {
     const model::VolumeLease wanted{.volumes = {name}, .node = node, .stops_users = true};
