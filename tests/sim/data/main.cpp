@@ -557,6 +557,8 @@ class Day {
     check(world().ask(requests::remove_node, id, /*force=*/true, world().now()).has_value(),
           "a node can't be removed");
     std::erase_if(machines_.disks, [&](const auto& one) { return one.first.node == id; });
+    just_restored_
+        .clear();  // a volume that is named after its node doesn't hold a replica once that is gone
     machines_.join();
   }
 
