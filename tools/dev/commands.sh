@@ -38,9 +38,9 @@ bench() {
     ! grep -q sftp_repository "tests/bench/bench_$name.py" || fetch_sshd
     ! grep -q 'import Browser' "tests/bench/bench_$name.py" || install_missing "$browser_packages"
     ! grep -qw wrk "tests/bench/bench_$name.py" || install_missing 'load over HTTPS, with a password: wrk apache2-utils'
-    ! grep -q '^import images' "tests/bench/bench_$name.py" || python3 tests/support/apps/base_layer.py
+    ! grep -qE '^import images|push_postgres' "tests/bench/bench_$name.py" || python3 tests/support/apps/base_layer.py
     [[ ! -d tests/bench/$name ]] || build "tests/bench/$name/all"
-    as_root "${wrapper[@]}" env PYTHONPATH=tests/support/nodes:tests/bench/scale /usr/bin/python3 "tests/bench/bench_$name.py" "$@"
+    as_root "${wrapper[@]}" env PYTHONPATH=tests/support/nodes:tests/support/apps:tests/bench/scale /usr/bin/python3 "tests/bench/bench_$name.py" "$@"
   elif [[ -d tests/bench/$name ]]; then
     build "bench_$name"
     "out/bin/bench_$name" "$@"
