@@ -29,7 +29,7 @@ struct VolumeKeeper {
   // Does a `volume move`. Returns false if the volume isn't one of its own.
   Result<bool> (*move)(const cli::Daemon& daemon, const std::string& volume,
                        const std::string& from, const std::string& to);
-  // The node's volumes of which nothing is lost after vacate(). Fails if the node has the last copy of one.
+  // The node's volumes that another node will have after vacate(). Fails if the node has a volume's last copy.
   Result<std::vector<std::string>> (*covers)(const cli::Daemon& daemon, const std::string& node);
   // Moves its volumes off the node. For a reboot, only those for which that is quick.
   enum class Absence : uint8_t { reboot, for_good };

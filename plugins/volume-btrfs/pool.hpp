@@ -29,7 +29,7 @@ class Pool {
   explicit Pool(const fs::path& root) : folder_(root / "volumes"), file_(root / "pool.img") {}
 
   const fs::path& folder() const { return folder_; }
-  // Mounts the pool if need be. Returns false if there is none.
+  // Mounts the pool unless it is mounted. Returns false if this node has no pool.
   bool open();
   // Like open(), but makes a missing pool. An error says what this node lacks.
   void create();

@@ -20,6 +20,7 @@
 #include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/handler/lookup.hpp"
 #include "daemon/api/metrics/exposition.hpp"
+#include "daemon/base/log.hpp"
 #include "daemon/features.hpp"
 #include "features/standby/daemon/leader.hpp"
 #include "features/standby/daemon/wire.hpp"
@@ -151,7 +152,8 @@ Answer promote(Context& context, const Request& request, Exchange&) {
 asio::awaitable<bool> ignore_size(agent::VolumeSize) {
   co_return true;
 }
-asio::awaitable<bool> ignore_warning(std::string) {
+asio::awaitable<bool> log_conversion_warning(std::string text) {
+  base::log_warning("standby", "converting a volume: " + text);
   co_return true;
 }
 
@@ -165,7 +167,7 @@ Answer convert(Context& context, const Request& request, Exchange& exchange) {
     return api::while_connected(exchange, std::move(work));
   };
   copy.progress = &ignore_size;
-  copy.warning = &ignore_warning;  // about sockets, which a program makes anew
+  copy.warning = &log_conversion_warning;
   SKEP_CO_TRY(co_await context.copies.snapshots().convert(std::move(copy)));
   co_return Response::empty(204);
 }

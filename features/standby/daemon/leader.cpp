@@ -32,6 +32,7 @@ constexpr seconds kIdlePeriod{2}, kLeaseRenewalPeriod{5};
 constexpr int kLookRestFactor = 10;
 // How long a job may see no byte. A large snapshot takes minutes to reach a slow disk.
 constexpr minutes kStallMax{10}, kStallMaxWhileStopped{1};
+constexpr minutes kStopMax{60};  // for the tasks of a switch; far above a usual grace period
 constexpr minutes kPullPeriod{30};
 
 StandbyFailure failure_at(NodeId node, std::string text) {
@@ -144,7 +145,7 @@ class Runner {
     co_return written.has_value();
   }
 
-  // Returns only if the sender has failed.
+  // Returns only if the sender has failed. Otherwise it waits to be cancelled by the receiver's outcome.
   Attempt pump(NodeCall& sender, NodeCall& receiver) {
     const drivers::Sink sink = [&](std::string piece) {
       return pass_on(receiver, std::move(piece));
@@ -167,15 +168,16 @@ class Runner {
   }
 
   Attempt await_stop(const Action& action) {
+    const base::MonoTime deadline = base::mono_time() + kStopMax;
     for (;; co_await async::sleep_for(kStopCheckPeriod)) {
       const store::View* view = context_.control.store();
       const store::Row<model::Standby> row = own_row();
       if (!row || row->epoch != job_.begin.epoch) continue;  // watch() ends that
       const store::Row<model::VolumeLease> lease = view->get(row->lease);
-      if (!lease || !is_up(*view, action.node))
+      if (!lease || !is_up(*view, action.node) || base::mono_time() > deadline)
         co_return failure_at(action.node, "its tasks weren't seen to stop");
       if (planner::lease_wait_reason(*view, *lease).empty()) co_return StandbyFailure();
-      progress_at_ = base::mono_time();  // a task's grace period bounds this
+      progress_at_ = base::mono_time();
     }
   }
 

@@ -46,7 +46,7 @@ void warn(const model::ServiceSpec* before, const model::ServiceSpec& spec,
                        " on its node; mount that read-only, or make it a volume");
 }
 
-// Whoever undoes a bad deploy doesn't mean to delete the standby.
+// A rollback keeps the label, because undoing a bad deploy shouldn't delete the standby.
 void keep_label(std::span<const model::ServiceSpec> present,
                 std::span<model::ServiceSpec> restored) {
   for (const model::ServiceSpec& before : present) {

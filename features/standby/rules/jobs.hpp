@@ -1,7 +1,7 @@
 // Decides which job a set needs next, and what that job consists of.
 //
 // A job *begins* with a write that gives the set's rows a new epoch, carries out a fixed list of actions,
-// and *ends* with a write that is refused if another job has begun since. So whoever runs a job may die or
+// and *ends* with a write that is refused if another job has begun since. So the manager that runs a job may die or
 // stall at any point, and the next job needs to know nothing about it.
 //
 //     check         the node marks the volumes, if it can send them; later, both nodes verify what they have
@@ -36,7 +36,7 @@ struct Job {
 };
 
 // The node that should get the set's next copy, or that the set should move to. Errors: conflict, which
-// says why there is none now.
+// says why no node suits now.
 Result<model::NodeId> choose_target(const store::View& view, const Set& set, model::WallTime now);
 // The same as if the set's node were drained. Errors: also those of check_move().
 Result<model::NodeId> choose_refuge(const store::View& view, const Set& set);

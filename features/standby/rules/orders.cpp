@@ -129,7 +129,7 @@ std::set<uint64_t> whole_snapshots(const std::vector<Subject>& all) {
 }
 
 // The snapshot that the order names. After a restore of an older state of the cluster, the node may have
-// only newer ones; then it is the newest whole one. Returns 0 if there is none.
+// only newer ones; then it is the newest whole one. Returns 0 if no snapshot fits.
 uint64_t snapshot_to_activate(const std::vector<Subject>& all) {
   const std::set<uint64_t> whole = whole_snapshots(all);
   const uint64_t named = all.front().wanted.needs;

@@ -117,7 +117,7 @@ bool stays(const store::View& view, const Standby& row, const Members& members) 
 
 void retire(store::Draft& draft, Standby row) {
   interrupt(draft, row);
-  // Whoever removes a service and then its volume wants the data gone. Otherwise the copies become spares,
+  // Removing a service and then its volume deletes the copies too. Otherwise the copies become spares,
   // unless the job `release` finds that the live volume is still there.
   if (!draft.get(model::record_id(row.node, row.name)) &&
       !draft.service_by_name(row.services.front()) && !store::is_silent(draft, row.node) &&

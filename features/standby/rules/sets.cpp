@@ -176,6 +176,12 @@ Status check_move(const store::View& view, const Set& set, model::NodeId to) {
   SKEP_TRY(check_takeover(view, set, to));
   SKEP_TRY(check_candidate(view, set, view.node(to)));
   const std::vector<std::string> own = set.names();
+  const auto is_restoring = [&](const model::VolumeLease& lease) {
+    return lease.lasting && std::ranges::find_first_of(lease.volumes, own) != lease.volumes.end();
+  };
+  if (view.first<model::VolumeLease>(is_restoring))
+    return fail(ErrorKind::conflict,
+                "a restore of its volumes is unfinished; `skep status` says how to finish it");
   SKEP_TRY_ASSIGN(const auto names,
                   planner::volumes_to_move(view, own.front(), set.latest().node, to));
   for (const std::string& name : names) {
