@@ -149,7 +149,9 @@ void Pool::create() {
     try {
       allocate(draft, std::max(kFileBytesMin, std::min(disk.spare, disk.headroom) / kMiB * kMiB),
                O_CREAT | O_TRUNC);
-      sdk::run_program({"mkfs.btrfs", "--quiet", "--nodiscard", "--metadata=single", draft});
+      // Each fsync writes a few whole tree nodes, so the smallest ones give a database more commits.
+      sdk::run_program({"mkfs.btrfs", "--quiet", "--nodiscard", "--metadata=single",
+                        "--nodesize=" + std::to_string(getpagesize()), draft});
       fs::rename(draft, file_);
       os::must(os::sync_path(file_.parent_path()));
       open_locked();
