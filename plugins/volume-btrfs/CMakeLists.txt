@@ -1,7 +1,9 @@
-# Local volumes with snapshots: needs the SDK and nlohmann_json only. btrfs-progs are found at run time.
+# Local volumes with snapshots: needs the SDK, nlohmann_json and zstd. btrfs-progs are found at run time.
 find_package(nlohmann_json REQUIRED)
+find_library(SKEP_ZSTD zstd REQUIRED)
 
 set(SKEP_HEADERS plugin)
 skep_add_plugin(volume-btrfs driver.cpp pool.cpp streams.cpp subvolumes.cpp)
 target_include_directories(volume-btrfs PRIVATE ${CMAKE_SOURCE_DIR})
+target_link_libraries(volume-btrfs PRIVATE ${SKEP_ZSTD})
 skep_warnings(volume-btrfs)

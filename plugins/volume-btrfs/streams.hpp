@@ -3,7 +3,7 @@
 // `btrfs receive` runs as root, and trusts its stream. So it is confined to a scratch subvolume: that is
 // its root folder and a mount of its own, on which devices don't work. It gets a private copy of the
 // base. A stream names its base by a UUID, which is another one on each node. So ours begins with the
-// sender's 16 bytes, and the private copy poses as a copy of that.
+// sender's 16 bytes, and the private copy poses as a copy of that. The rest is one frame of zstd.
 //
 // The functions block, and throw sdk::Failure or std::system_error. They call `may_go_on` many times a
 // second, which ends them by throwing.

@@ -162,9 +162,11 @@ Status bad_streams(Run& run) {
     std::string cut = whole.substr(0, whole.size() - missing);
     SKEP_TRY(run.fails(second.transfer("receive", "s2", "s1", cut), {SKEP_E_INVALID}));
   }
-  run.when("a byte is damaged");
+  run.when("some bytes are damaged");
   std::string damaged = whole, half = whole.substr(0, whole.size() / 2);
-  damaged[whole.size() / 2] ^= 1;
+  // One changed bit of a compressed stream may give the same data.
+  for (size_t at = half.size(); at < std::min(half.size() + 8, whole.size()); ++at)
+    damaged[at] ^= 1;
   SKEP_TRY(run.fails(second.transfer("receive", "s2", "s1", damaged), {SKEP_E_INVALID}));
   run.when("the stream stalls");
   SKEP_TRY(

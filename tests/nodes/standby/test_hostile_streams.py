@@ -34,7 +34,9 @@ def command(kind, **attributes):
 
 
 def stream(*commands):
-    return bytes(16) + b"btrfs-stream\0" + struct.pack("<I", 1) + b"".join(commands) + command(END)
+    """The base's UUID, and a zstd frame with one uncompressed block (RFC 8878)."""
+    body = b"btrfs-stream\0" + struct.pack("<I", 1) + b"".join(commands) + command(END)
+    return bytes(16) + bytes.fromhex("28b52ffd0050") + (len(body) << 3 | 1).to_bytes(3, "little") + body
 
 
 @pytest.fixture
