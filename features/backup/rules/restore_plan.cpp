@@ -12,7 +12,6 @@
 #include "core/requests/stack_requests.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/mounts.hpp"
-#include "core/rules/project_folders.hpp"
 #include "core/rules/volume_devices.hpp"
 #include "core/scheduler/groups.hpp"
 #include "core/store/volume_records.hpp"
@@ -428,19 +427,15 @@ class RestorePlanner {
     }
   }
 
-  // A replica whose project folder is unwritten by now has no claim, and may run anywhere. It must
-  // come to the restored data.
+  // A replica has no claim if it hasn't been placed yet, or if its project folder is unwritten by now. It
+  // may then run anywhere, but must come to the restored data.
   void recall_free_replicas(size_t index) {
     if (!targets_.contains(index) || !is_filled(index)) return;
     const Target& target = targets_[index];
     for (const Holder& one : entries_[index].item.holders) {
       const store::Row<model::Service> service = view_.service_by_name(one.service);
-      const auto is_folder = [&](const model::Mount& mount) {
-        return mount.source == target.name && model::is_observed(mount);
-      };
       if (!service || one.claimed != target.name ||
-          view_.get(id_of_claim(one.service, one.slot, target.name)) ||
-          std::ranges::none_of(view_.spec_of(*service)->task.container.mounts, is_folder))
+          view_.get(id_of_claim(one.service, one.slot, target.name)))
         continue;
       add_claim(one.service, one.slot, target.name, *view_.node(target.node));
       for (const store::Row<model::Task>& task : view_.tasks_of_slot(service->id, one.slot)) {
