@@ -250,6 +250,9 @@ TEST_CASE_METHOD(Runtime, "a crash during a container's call leaves no duplicate
   const auto started_for = [&](const json& more) {
     return [&, more](const json& box) {
       ok("start", created(box));
+      // `start` may return before runc has become the program, and runc exits with 2 at a SIGTERM.
+      const std::string pid = ok("inspect", box).at("pid").dump();
+      eventually([&] { return fs::read_symlink("/proc/" + pid + "/exe").filename() == "busybox"; });
       return with(box, more);
     };
   };
