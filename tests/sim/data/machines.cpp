@@ -98,7 +98,7 @@ void Machines::start(const model::Task& task) {
     mounts.emplace_back(mount, Place{is_shared ? model::NodeId() : task.node, name});
   }
   const auto is_missing = [&](const std::string& name) {
-    return !disks.contains({task.node, name});
+    return !disks.contains({task.node, name}) || extras[{task.node, name}].is_new;
   };
   if (task.awaits_expected_volumes && std::ranges::any_of(task.expected_volumes, is_missing))
     return;
@@ -106,8 +106,9 @@ void Machines::start(const model::Task& task) {
   containers[task.id] = {task, mounts};
   for (const auto& [mount, place] : mounts) {
     if (disks.try_emplace(place).second) {
-      extras[place] = {.can_send =
-                           !task.volume_driver.empty() && !(mount.volume && mount.volume->driver)};
+      extras[place] = {
+          .can_send = !task.volume_driver.empty() && !(mount.volume && mount.volume->driver),
+          .is_new = true};
       if (on_create) on_create(place);
     }
     extras[place].mark.role = model::VolumeMark::Role::live;
@@ -308,6 +309,7 @@ Result<backup::RestorePlan> Machines::restore(const StoredBackup& from, backup::
     }
     if (!disks.contains(place_of(target)))
       extras[place_of(target)] = {.can_send = target.driver.name == model::kSnapshotVolumeDriver};
+    extras[place_of(target)].is_new = false;
     extras[place_of(target)].mark.role = model::VolumeMark::Role::live;
     disks[place_of(target)] = tokens_of(entry);
     model::VolumeNews filled{model::VolumeNews::Kind::filled,

@@ -80,6 +80,7 @@ class Machines {
     bool can_send = false;
     model::VolumeMark mark{};
     std::map<std::string, Tokens> snapshots{};
+    bool is_new = false;  // a task has created it; see agent::NodeVolumes::is_new_on()
   };
   std::map<Place, Extras> extras;
   struct Container {
