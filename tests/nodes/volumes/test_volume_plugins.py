@@ -41,7 +41,7 @@ def serve(name, mount=None, **options):
 
 
 def test_a_plugin_comes_late():
-    node1.docker("volume create --driver double early", fails='plugin "double" not found; this node has: local$')
+    node1.docker("volume create --driver double early", fails='plugin "double" not found; this node has: local, volume-btrfs$')
     serve("early", "early,volume-opt=size=1")
     node1.wait_for_task("early", "Pending.*missing plugin .* on 1 node")
     start_plugin("double.sock")
