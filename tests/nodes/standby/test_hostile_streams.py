@@ -33,10 +33,10 @@ def command(kind, **attributes):
     return struct.pack("<IHI", len(body), kind, crc32c(struct.pack("<IHI", len(body), kind, 0) + body)) + body
 
 
-def stream(*commands):
+def stream(*commands, end=command(END), window_log=20):
     """The base's UUID, and a zstd frame with one uncompressed block (RFC 8878)."""
-    body = b"btrfs-stream\0" + struct.pack("<I", 1) + b"".join(commands) + command(END)
-    return bytes(16) + bytes.fromhex("28b52ffd0050") + (len(body) << 3 | 1).to_bytes(3, "little") + body
+    body = b"btrfs-stream\0" + struct.pack("<I", 1) + b"".join(commands) + end
+    return bytes(16) + bytes.fromhex("28b52ffd00") + bytes([window_log - 10 << 3]) + (len(body) << 3 | 1).to_bytes(3, "little") + body
 
 
 @pytest.fixture
@@ -60,8 +60,8 @@ def test_no_stream_reaches_another_volume_a_device_or_the_machine(driver, tmp_pa
     begin, file = command(SUBVOL, path="s", uuid=b"1" * 16, ctransid=1), command(MKFILE, path="file", ino=257)
     write = command(WRITE, path="file", offset=0, data="mine")
 
-    def receive(*commands, expect="! "):
-        (tmp_path / "stream").write_bytes(stream(*commands))
+    def receive(*commands, expect="! ", **form):
+        (tmp_path / "stream").write_bytes(stream(*commands, **form))
         return driver(expect + "receive " + json.dumps({"volume": "copy", "handle": None, "snapshot": "s", "fifo": str(tmp_path / "stream")}))
 
     outside.write_text("outside")
@@ -78,5 +78,8 @@ def test_no_stream_reaches_another_volume_a_device_or_the_machine(driver, tmp_pa
         assert receive(*attack) == Matching("error INVALID")
         assert (secret.read_text(), outside.read_text()) == ("secret" * 1000, "outside")
         assert sorted(os.listdir(tmp_path / "volumes")) == ["copy", "victim"] and not os.listdir(tmp_path / "volumes/copy/snapshots")
+    # If `btrfs send` dies, its sender still ends the zstd frame.
+    assert receive(begin, file, write, end=b"") == Matching("error INVALID")
+    assert receive(begin, file, write, window_log=27) == Matching("error INVALID.*too much memory")
     receive(begin, file, write, expect="")
     assert (tmp_path / "volumes/copy/snapshots/s/file").read_text() == "mine"
