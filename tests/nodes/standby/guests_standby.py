@@ -18,7 +18,7 @@ def test_a_database_outlives_the_reboot_the_crash_and_the_removal_of_its_machine
 
     manager, *workers = machines = boot("debian12", "debian12", "debian12")
     patience = f"--timeout {PATIENCE_S}s"
-    laptop.skep(f"machine add {patience} --managers 1 --archive", archive(), *(one.address for one in machines), timeout_s=2 * PATIENCE_S)
+    laptop.skep(f"machine add {patience} --role worker --archive", archive(), *(one.address for one in machines), timeout_s=2 * PATIENCE_S)
     push(laptop, POSTGRES)
     laptop.skep("service create -d --name db --constraint node.role==worker --label skep.standby=20s --no-healthcheck -e POSTGRES_PASSWORD=unused "
                 "-e PGPASSWORD=unused --mount source=db,target=/var/lib/postgresql/data", POSTGRES)
