@@ -42,8 +42,8 @@
 #include "daemon/membership/node.hpp"
 #include "daemon/membership/plugin_configs.hpp"
 #include "daemon/version.hpp"
+#include "sdk/os/linux/systemd.hpp"
 #include "sdk/os/process.hpp"
-#include "sdk/os/systemd.hpp"
 
 // The allocator is jemalloc: with a million rows on the heap, glibc's took a third of a leader's
 // time (docs/internals/decisions/0077). jemalloc returns freed memory only during later allocations, so

@@ -109,9 +109,13 @@ PURE = r"core/|features/\w+/rules/"
 DAEMON = r"daemon/|features/\w+/daemon/"
 # The C++ that must use sdk/os. The archiver and the conformance kit confine processes in ways of their own.
 TOOLBOX_USERS = r"(core|compose|cli|daemon|plugins|features|lib/host|sdk/net)/.*pp$"
+# The C++ of the client, which also runs on macOS. Only the last tier compiles it for that.
+CLIENT = r"cli/(?!playground/|plugin/|linux_tools\.cpp)|features/\w+/cli/|sdk/os/(?!linux/|platform\.)"
 FORBIDDEN_CODE = [
+    (r"\b((signal|pid|mem|event|timer)fd|pipe2|accept4|SOCK_CLOEXEC|O_TMPFILE|TEMP_FAILURE_RETRY|__APPLE__|__linux__)", CLIENT, None,
+     "the client uses only calls that Linux and macOS share: see sdk/os/platform.hpp"),
     (r"\b(posix_spawnp?|v?fork|popen)\(", TOOLBOX_USERS, None, "start processes with sdk/os/process.hpp"),
-    (r"\b(setns|unshare)\([^;|]*CLONE_NEWNET\)", TOOLBOX_USERS, None, "use sdk/os/namespaces.hpp"),
+    (r"\b(setns|unshare)\([^;|]*CLONE_NEWNET\)", TOOLBOX_USERS, None, "use sdk/os/linux/namespaces.hpp"),
     (r"\b(ofstream|rdbuf|istreambuf_iterator)\b", TOOLBOX_USERS, None, "read and write whole files with sdk/os/files.hpp"),
     # The forwarder of logs connects to all families in one way.
     (r"\bsockaddr_un \w", TOOLBOX_USERS, r".*/log_forward/link\.cpp", "use sdk/os/sockets.hpp"),

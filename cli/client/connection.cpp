@@ -3,6 +3,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/client/connection.hpp"
 
+#include <fcntl.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <sys/socket.h>
@@ -76,6 +77,11 @@ Deadline deadline_after(std::chrono::milliseconds timeout) {
   return timeout.count() == 0 ? Deadline::max() : Deadline::clock::now() + timeout;
 }
 
+Connection::Connection(Descriptor socket, std::function<bool()> ssh_failed)
+    : ssh_failed_(std::move(ssh_failed)), socket_(std::move(socket)) {
+  ::fcntl(socket_.get(), F_SETFL, O_NONBLOCK);  // macOS ignores MSG_DONTWAIT in send()
+}
+
 Status Connection::start_tls(const TlsSettings& settings, const std::string& host,
                              Deadline deadline) {
   const std::unique_ptr<SSL_CTX, decltype(&SSL_CTX_free)> context(SSL_CTX_new(TLS_client_method()),
@@ -137,8 +143,7 @@ void Connection::end_input() {
 }
 
 void Connection::send_some() {
-  const ssize_t sent =
-      ::send(socket_.get(), unsent_.data(), unsent_.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
+  const ssize_t sent = ::send(socket_.get(), unsent_.data(), unsent_.size(), MSG_NOSIGNAL);
   if (sent < 0 && errno == EAGAIN) return;
   if (sent < 0) send_failed_ = true;
   unsent_.erase(0, sent < 0 ? unsent_.size() : static_cast<size_t>(sent));
@@ -146,7 +151,7 @@ void Connection::send_some() {
 
 Status Connection::receive_some() {
   char piece[kPieceBytes];
-  int got = static_cast<int>(::recv(socket_.get(), piece, sizeof piece, MSG_DONTWAIT));
+  int got = static_cast<int>(::recv(socket_.get(), piece, sizeof piece, 0));
   if (got < 0 && errno == EAGAIN) return {};
   // If the remote command ends first, ssh exits without reading all that we sent, and recv() fails
   // with ECONNRESET. Treat that as EOF.

@@ -36,8 +36,7 @@ class Connection {
   // `socket` must be connected. If its peer is an ssh process, the callback `ssh_failed` owns that
   // process and returns whether it has failed. The callback is called at EOF, because on the socket
   // a lost ssh connection looks like a normal close.
-  explicit Connection(Descriptor socket, std::function<bool()> ssh_failed = nullptr)
-      : ssh_failed_(std::move(ssh_failed)), socket_(std::move(socket)) {}
+  explicit Connection(Descriptor socket, std::function<bool()> ssh_failed = nullptr);
 
   // Performs the TLS handshake with the server `host`. Errors: invalid for bad `settings`; denied
   // if the server's certificate isn't accepted; deadline; unavailable.

@@ -94,7 +94,8 @@ std::optional<std::string> local_docker() {
   for (const std::string& host :
        {current && !current->made_by_skep ? current->hosts.front() : "", std::string(kSystemDocker),
         environment_value("XDG_RUNTIME_DIR") + "/docker.sock",
-        environment_value("HOME") + "/.docker/desktop/docker.sock"}) {
+        environment_value("HOME") + "/.docker/desktop/docker.sock",
+        environment_value("HOME") + "/.docker/run/docker.sock"}) {
     const Result<DaemonAddress> address = DaemonAddress::parse(host);
     if (address && address->scheme == DaemonAddress::Scheme::local &&
         host.ends_with("/docker.sock") && path_exists(address->socket))

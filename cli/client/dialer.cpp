@@ -19,6 +19,7 @@
 #include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/json.hpp"
+#include "sdk/os/platform.hpp"
 #include "sdk/os/sockets.hpp"
 
 namespace skep::cli {
@@ -45,6 +46,21 @@ Result<Descriptor> connect_local(const std::string& path, seconds timeout) {
   return fail(ErrorKind::unavailable, socket.error().reason() + ". Is the daemon running?");
 }
 
+// Returns 0 or an errno, which is EINPROGRESS after the timeout. On macOS a socket's own timeout doesn't limit connect().
+int connect_within(int socket, const addrinfo& to, seconds timeout) {
+  ::fcntl(socket, F_SETFL, O_NONBLOCK);
+  if (::connect(socket, to.ai_addr, to.ai_addrlen) != 0 && errno != EINPROGRESS) return errno;
+  pollfd end{socket, POLLOUT, 0};
+  int ready = 0;
+  do {
+    ready = ::poll(&end, 1, static_cast<int>(std::chrono::milliseconds(timeout).count()));
+  } while (ready < 0 && errno == EINTR);
+  if (ready <= 0) return ready == 0 ? EINPROGRESS : errno;
+  int error = 0;
+  socklen_t size = sizeof error;
+  return ::getsockopt(socket, SOL_SOCKET, SO_ERROR, &error, &size) == 0 ? error : errno;
+}
+
 Result<Descriptor> connect_tcp(const SshTarget& machine, seconds timeout) {
   const addrinfo wanted{.ai_socktype = SOCK_STREAM};
   addrinfo* found = nullptr;
@@ -54,17 +70,17 @@ Result<Descriptor> connect_tcp(const SshTarget& machine, seconds timeout) {
   const std::unique_ptr<addrinfo, void (*)(addrinfo*)> owner(found, &::freeaddrinfo);
   int error = 0;
   for (; found != nullptr; found = found->ai_next) {
-    Descriptor socket(::socket(found->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0));
+    Descriptor socket = os::open_socket(found->ai_family, SOCK_STREAM);
     const auto set = [&](int level, int option, int value) {
       return ::setsockopt(socket.get(), level, option, &value, sizeof value) == 0;
     };
-    if (socket && set(IPPROTO_TCP, TCP_NODELAY, 1) && set(SOL_SOCKET, SO_KEEPALIVE, 1) &&
-        set(IPPROTO_TCP, TCP_KEEPIDLE, kKeepAliveSeconds) &&
-        set(IPPROTO_TCP, TCP_KEEPINTVL, kKeepAliveSeconds) &&
-        set(IPPROTO_TCP, TCP_KEEPCNT, kKeepAliveProbes) && os::set_timeout(socket.get(), timeout) &&
-        ::connect(socket.get(), found->ai_addr, found->ai_addrlen) == 0)
-      return socket;
-    error = errno;
+    const bool is_ready = socket && set(IPPROTO_TCP, TCP_NODELAY, 1) &&
+                          set(SOL_SOCKET, SO_KEEPALIVE, 1) &&
+                          set(IPPROTO_TCP, os::kKeepAliveIdle, kKeepAliveSeconds) &&
+                          set(IPPROTO_TCP, TCP_KEEPINTVL, kKeepAliveSeconds) &&
+                          set(IPPROTO_TCP, TCP_KEEPCNT, kKeepAliveProbes);
+    error = is_ready ? connect_within(socket.get(), *found, timeout) : errno;
+    if (error == 0) return socket;
   }
   if (error == EINPROGRESS) return fail(ErrorKind::deadline, "it did not answer in time");
   return fail(

@@ -117,8 +117,8 @@ Status HttpCall::transfer() {
   if (input[0].revents == 0)
     return Deadline::clock::now() < silence ? Status() : fail(ErrorKind::invalid, kBadUpload);
   char piece[kPieceBytes];
-  const ssize_t got = TEMP_FAILURE_RETRY(::read(body_file_, piece, sizeof piece));
-  if (got < 0) return fail(ErrorKind::invalid, kBadUpload);
+  const ssize_t got = ::read(body_file_, piece, sizeof piece);
+  if (got < 0) return errno == EINTR ? Status() : fail(ErrorKind::invalid, kBadUpload);
   connection_.queue(fmt::format("{:x}\r\n", got));
   connection_.queue({piece, static_cast<size_t>(got)});
   connection_.queue("\r\n");

@@ -1,12 +1,11 @@
 // Starts and ends ssh's master process, and translates ssh's messages.
 //
 // The master must be in the terminal's foreground to prompt, and so gets every Ctrl-C. It ignores
-// that signal. A second process, the watcher, ends it as soon as we have gone.
+// that signal. A second process, the watcher, ends it if we die before we can do so.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/client/ssh.hpp"
 
 #include <fmt/format.h>
-#include <poll.h>
 #include <signal.h>
 
 #include <cstdlib>
@@ -15,18 +14,16 @@
 #include "core/base/text.hpp"
 #include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
-#include "sdk/os/pidfd.hpp"
-#include "sdk/os/sockets.hpp"
 
 namespace skep::cli {
 namespace {
 
 constexpr size_t kPrintedBytesMax = 64 * 1024;
 constexpr size_t kTargetBytesMax = 300;        // a DNS name and an account
-constexpr size_t kTemporaryPathBytesMax = 60;  // leaves room in the 107 bytes of a socket's path
+constexpr size_t kTemporaryPathBytesMax = 60;  // leaves room in the 103 bytes of a socket's path
 constexpr std::chrono::milliseconds kLoginPoll{5};
 constexpr size_t kPollsBetweenNews = std::chrono::seconds(2) / kLoginPoll;
-constexpr int kMasterEndMs = 200;
+constexpr std::chrono::milliseconds kMasterEndWait{200};
 constexpr int kSshNotFound = 127;
 
 // These ssh options turn off features that the user's ssh configuration may enable for interactive
@@ -172,40 +169,30 @@ Result<std::unique_ptr<SshLogin>> SshLogin::open(const SshTarget& target,
   return login;
 }
 
+// The watcher takes the steps of ~SshLogin() once its input ends.
 Status SshLogin::start_watcher() {
-  SKEP_TRY_ASSIGN(os::SocketPair ends, os::socket_pair(SOCK_STREAM));
-  const Descriptor master(pidfd_open(master_->pid(), 0));
-  if (!master) return fail_errno("can't watch ssh");
-  const auto watch = [&] {
-    ::setsid();
-    // This forked child needs only the socket to its parent and the pidfd of ssh. Close all other
-    // descriptors, or the inherited copies would keep the parent's connections and pipes open.
-    ::dup2(ends.theirs.get(), 0);
-    ::dup2(master.get(), 1);
-    ::closefrom(2);
-    for (char none = 0; ::read(0, &none, 1) < 0 && errno == EINTR;) continue;
-    pidfd_send_signal(1, SIGTERM, nullptr, 0);  // lets ssh restore the terminal at a prompt
-    ::unlink(socket_.c_str());
-    ::rmdir(folder_.c_str());
-    // Send SIGKILL if ssh doesn't exit in time. Some versions of ssh can miss a signal that arrives
-    // just before they block.
-    pollfd end{1, POLLIN, 0};
-    if (::poll(&end, 1, kMasterEndMs) <= 0) pidfd_send_signal(1, SIGKILL, nullptr, 0);
-    return 0;
-  };
-  SKEP_TRY_ASSIGN(os::Child watcher, os::fork_child(watch));
+  constexpr char kScript[] =
+      R"(read -r _; kill "$0"; rm -f "$1/socket"; rmdir "$1"; sleep 0.2; kill -9 "$0")";
+  SKEP_TRY_ASSIGN(os::Pipe pipe, os::make_pipe());
+  const os::Command command{
+      .arguments = {"/bin/sh", "-c", kScript, std::to_string(master_->pid()), folder_},
+      .input = pipe.reader.get(),
+      .output = os::kNullDevice,
+      .errors = os::kNullDevice,
+      .own_session = true};
+  SKEP_TRY_ASSIGN(os::Child watcher, os::spawn(command));
   watcher_.emplace(std::move(watcher));
-  watched_ = std::move(ends.ours);
+  watched_ = std::move(pipe.writer);
   return {};
 }
 
 SshLogin::~SshLogin() {
-  watched_.reset();
-  if (watcher_) {
-    watcher_->wait();
-  } else {
-    ::rmdir(folder_.c_str());
-  }
+  // SIGTERM lets ssh restore the terminal at a prompt. Some versions miss it if they are about to block, so ~Child() follows it with SIGKILL.
+  if (master_) master_->kill(SIGTERM);
+  ::unlink(socket_.c_str());
+  ::rmdir(folder_.c_str());
+  watcher_.reset();
+  if (master_) master_->wait_for(kMasterEndWait);
 }
 
 os::Command SshLogin::command(const std::string& script) const {

@@ -2,7 +2,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/core.h>
 #include <signal.h>
-#include <sys/signalfd.h>
 #include <unistd.h>
 
 #include <cstdio>
@@ -18,6 +17,7 @@
 #include "cli/commands/option_table.hpp"
 #include "cli/commands/process.hpp"
 #include "cli/commands/service_options.hpp"
+#include "cli/output/signals.hpp"
 #include "cli/output/terminal.hpp"
 #include "core/base/text.hpp"
 #include "core/rules/host_grants.hpp"
@@ -30,8 +30,7 @@ namespace {
 // --- shared
 //
 // Code shared by `skep exec` and `skep run`: the options for the container's process, and copying
-// between its stdio and ours. Signals are read from a signalfd, so that one poll() waits for both
-// signals and data.
+// between its stdio and ours.
 
 constexpr OptionRow kProcessOptions[] = {
     {"-u,--user", Takes::text, "/User", "Username or UID (format: \"<name|uid>[:<group|gid>]\")"},
@@ -50,7 +49,7 @@ void send_size(const Daemon& daemon, const std::string& object) {
   (void)daemon.post(fmt::format("{}/resize?h={}&w={}", object, size->rows, size->columns));
 }
 
-void send_signal(const Daemon& daemon, const std::string& object, uint32_t number) {
+void send_signal(const Daemon& daemon, const std::string& object, int number) {
   const Result<Json> sent = daemon.post(object + "/kill?signal=" + std::to_string(number));
   if (!sent) std::fprintf(stderr, "%s\n", sent.error().message.c_str());
 }
@@ -102,25 +101,20 @@ Result<bool> copy_streams(const Daemon& daemon, const ProcessOptions& options,
     SKEP_TRY_ASSIGN(RawMode entered, RawMode::enter(STDIN_FILENO));
     raw.emplace(std::move(entered));
   }
-  sigset_t taken;
-  sigemptyset(&taken);
-  if (options.tty) sigaddset(&taken, SIGWINCH);
-  if (!raw && object.starts_with("/containers/")) {
-    for (const int number : {SIGINT, SIGTERM, SIGHUP, SIGQUIT}) sigaddset(&taken, number);
-  }
-  const Descriptor signals(signalfd(-1, &taken, SFD_NONBLOCK | SFD_CLOEXEC));
-  if (!signals) return fail(ErrorKind::internal, "can't watch for signals");
-  sigprocmask(SIG_BLOCK, &taken, nullptr);
+  std::vector<int> taken;
+  if (!raw && object.starts_with("/containers/")) taken = {SIGINT, SIGTERM, SIGHUP, SIGQUIT};
+  if (options.tty) taken.push_back(SIGWINCH);
+  SKEP_TRY_ASSIGN(CaughtSignals signals, CaughtSignals::start(taken));
   if (options.tty) send_size(daemon, object);
   FramedStream frames;
   std::string typed;  // the last piece of input, and the byte before it
   Connection::Pump pump;
   pump.input_file = options.interactive ? STDIN_FILENO : -1;
-  pump.alarm_file = signals.get();
+  pump.alarm_file = signals.file();
   pump.on_alarm = [&] {
-    for (signalfd_siginfo got{}; ::read(signals.get(), &got, sizeof(got)) > 0;) {
-      if (got.ssi_signo == SIGWINCH) send_size(daemon, object);
-      if (got.ssi_signo != SIGWINCH) send_signal(daemon, object, got.ssi_signo);
+    while (const std::optional<int> number = signals.next()) {
+      if (number == SIGWINCH) send_size(daemon, object);
+      if (number != SIGWINCH) send_signal(daemon, object, *number);
     }
   };
   bool detached = false;
@@ -137,9 +131,7 @@ Result<bool> copy_streams(const Daemon& daemon, const ProcessOptions& options,
     }));
     return written;
   };
-  const Status ended = connection.run(pump);
-  sigprocmask(SIG_UNBLOCK, &taken, nullptr);
-  SKEP_TRY(ended);
+  SKEP_TRY(connection.run(pump));
   return detached;
 }
 

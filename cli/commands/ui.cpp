@@ -16,6 +16,8 @@
 #include "cli/commands/commands.hpp"
 #include "cli/output/terminal.hpp"
 #include "lib/os_error.hpp"
+#include "sdk/os/files.hpp"
+#include "sdk/os/sockets.hpp"
 
 namespace skep::cli {
 namespace {
@@ -49,8 +51,9 @@ void relay_browser(const Daemon& daemon, Descriptor socket) {
 // the login URL `link`, rewritten to point to that local port. Returns only on failure.
 Result<int> forward_page(const Daemon& daemon, const std::string& link, uint16_t port) {
   SKEP_TRY(daemon.stay_on_machine());  // a login belongs to one manager
-  const Descriptor listener(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
-  sockaddr_in local{AF_INET, htons(port), {htonl(INADDR_LOOPBACK)}};
+  const Descriptor listener = os::open_socket(AF_INET, SOCK_STREAM);
+  sockaddr_in local{
+      .sin_family = AF_INET, .sin_port = htons(port), .sin_addr = {htonl(INADDR_LOOPBACK)}};
   auto* const address = reinterpret_cast<sockaddr*>(&local);
   socklen_t size = sizeof local;
   const int on = 1;
@@ -63,7 +66,7 @@ Result<int> forward_page(const Daemon& daemon, const std::string& link, uint16_t
   say("Forwarding the page until you press Ctrl-C.", stderr);
   std::list<std::future<void>> relays;
   while (true) {
-    Descriptor browser(::accept4(listener.get(), nullptr, nullptr, SOCK_CLOEXEC));
+    Descriptor browser = os::close_on_exec(::accept(listener.get(), nullptr, nullptr));
     if (!browser && errno != EINTR && errno != ECONNABORTED)
       return fail_errno("can't accept a browser's connection");
     relays.remove_if([](const std::future<void>& relay) {

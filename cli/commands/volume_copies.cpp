@@ -26,7 +26,10 @@
 #include "core/base/printable.hpp"
 #include "core/base/text.hpp"
 #include "core/rules/mounts.hpp"
+#include "lib/os_error.hpp"
+#include "sdk/os/files.hpp"
 #include "sdk/os/json.hpp"
+#include "sdk/os/platform.hpp"
 
 namespace skep::cli {
 namespace {
@@ -232,18 +235,17 @@ Result<std::vector<MovingVolume>> check_move(const Daemon& daemon, const VolumeL
 }
 
 Status copy_to_target(const MovingVolume& volume) {
-  int ends[2];
-  if (::pipe2(ends, O_CLOEXEC) != 0) return fail(ErrorKind::internal, std::strerror(errno));
-  ::fcntl(ends[1], F_SETPIPE_SZ, kMovePipeBytes);  // a failure costs only speed
+  SKEP_TRY_ASSIGN(os::Pipe pipe, os::make_pipe());
+  os::widen_pipe(pipe.writer.get(), kMovePipeBytes);
   ::signal(SIGPIPE, SIG_IGN);
   std::future<Result<Json>> upload = std::async(std::launch::async, [&] {
-    const Descriptor reader(ends[0]);
+    const Descriptor reader = std::move(pipe.reader);
     return volume.to.daemon.upload_file(volume.to.path("restore" + volume.query()), reader.get());
   });
-  Descriptor writer(ends[1]);
+  Descriptor writer = std::move(pipe.writer);
   Status piped;
   const auto write = [&](std::string_view bytes) {
-    return piped = write_fully(ends[1], bytes, volume.to.hostname);
+    return piped = write_fully(writer.get(), bytes, volume.to.hostname);
   };
   CopyBar bar(volume.from.name, volume.bytes);
   const Status sent = read_volume(volume.from, "backup?users=refuse", write, std::ref(bar))

@@ -11,6 +11,7 @@
 #include "cli/clock.hpp"
 #include "cli/import/steps.hpp"
 #include "cli/output/converge.hpp"
+#include "cli/output/signals.hpp"
 #include "core/base/base64.hpp"
 
 namespace skep::cli {
@@ -78,14 +79,11 @@ Status read_secrets(const Daemon& swarm, const std::string& image, Json& secrets
     reference["SecretName"] = text_at(secret, "/Spec/Name");
     task["ContainerSpec"]["Secrets"] += reference;
   }
-  sigset_t interrupt, before;
-  sigemptyset(&interrupt);
-  for (const int signal : {SIGINT, SIGTERM, SIGHUP}) sigaddset(&interrupt, signal);
-  pthread_sigmask(SIG_BLOCK, &interrupt, &before);
+  // The reader must be removed even after Ctrl-C.
+  SKEP_TRY_ASSIGN(const CaughtSignals delayed, CaughtSignals::start({SIGINT, SIGTERM, SIGHUP}));
   const Result<Json> made = swarm.post("/services/create", spec);
   const Status read = made ? read_each(swarm, text_at(*made, "/ID"), secrets) : fail(made.error());
   const Result<Json> removed = made ? swarm.del(path) : Json();
-  pthread_sigmask(SIG_SETMASK, &before, nullptr);
   return removed ? read
                  : fail(removed.error().within(std::string("remove ") + kReaderName +
                                                " from the swarm"));

@@ -3,11 +3,9 @@
 #include "cli/output/converge.hpp"
 
 #include <poll.h>
-#include <sys/signalfd.h>
 #include <unistd.h>
 
 #include <algorithm>
-#include <csignal>
 #include <cstdio>
 #include <future>
 #include <map>
@@ -16,6 +14,7 @@
 #include "cli/clock.hpp"
 #include "cli/output/job_runs.hpp"
 #include "cli/output/progress.hpp"
+#include "cli/output/signals.hpp"
 #include "cli/output/terminal.hpp"
 
 namespace skep::cli {
@@ -30,45 +29,14 @@ constexpr int64_t kPollRestMsMax = 2000;
 constexpr std::chrono::seconds kPollStuckAfter{3};
 constexpr model::Nanoseconds kMonitorDefault = std::chrono::seconds(5);
 
-// Turns Ctrl-C into a pollable event for this object's lifetime.
-class Interrupt {
- public:
-  Interrupt() {
-    sigset_t wanted;
-    sigemptyset(&wanted);
-    sigaddset(&wanted, SIGINT);
-    pthread_sigmask(SIG_BLOCK, &wanted, &before_);
-    file_ = ::signalfd(-1, &wanted, SFD_CLOEXEC);
-  }
-  Interrupt(const Interrupt&) = delete;
-  Interrupt& operator=(const Interrupt&) = delete;
-  ~Interrupt() {
-    // Consume the pending signal first, or unblocking it would kill the program.
-    if (came_) {
-      signalfd_siginfo taken;
-      came_ = ::read(file_, &taken, sizeof(taken)) == sizeof(taken);
-    }
-    if (file_ >= 0) ::close(file_);
-    pthread_sigmask(SIG_SETMASK, &before_, nullptr);
-  }
-
-  // Waits for Ctrl-C. Returns true if it came before the timeout.
-  bool wait(int milliseconds) {
-    pollfd one{.fd = file_, .events = POLLIN, .revents = 0};
-    came_ = ::poll(&one, 1, milliseconds) > 0;
-    return came_;
-  }
-
-  // If Ctrl-C was pressed, restores the signal mask so that the pending SIGINT is delivered.
-  void deliver() {
-    if (wait(0)) pthread_sigmask(SIG_SETMASK, &before_, nullptr);
-  }
-
- private:
-  sigset_t before_{};
-  int file_ = -1;
-  bool came_ = false;
-};
+bool arrives_within(const CaughtSignals& signals, int64_t milliseconds) {
+  pollfd one{.fd = signals.file(), .events = POLLIN, .revents = 0};
+  int ready = 0;
+  do {
+    ready = ::poll(&one, 1, static_cast<int>(milliseconds));
+  } while (ready < 0 && errno == EINTR);
+  return ready > 0;
+}
 
 class Display {
  public:
@@ -168,19 +136,22 @@ Result<ProgressView> fetch_view(const Daemon& daemon, const std::string& name,
 
 Result<ProgressEnd> show_progress(const std::function<Result<ProgressStep>()>& poll,
                                   const ConvergeOptions& options) {
-  Interrupt interrupt;
+  SKEP_TRY_ASSIGN(CaughtSignals interrupt, CaughtSignals::start({SIGINT}));
   Display display(options.quiet);
   int64_t poll_ms = 0;
   do {
     const model::WallTime begun = now();
     std::future<Result<ProgressStep>> polled = std::async(std::launch::async, poll);
-    while (polled.wait_for(kPollStuckAfter) != std::future_status::ready) interrupt.deliver();
+    while (polled.wait_for(kPollStuckAfter) != std::future_status::ready) {
+      if (arrives_within(interrupt, 0)) interrupt.stop();
+    }
     SKEP_TRY_ASSIGN(const ProgressStep step, polled.get());
     poll_ms = (now() - begun) / std::chrono::milliseconds(1);
     display.show(step.lines);
     if (step.end == ProgressEnd::failed) return fail(ErrorKind::conflict, step.failure);
     if (step.end == ProgressEnd::succeeded) return step.end;
-  } while (!interrupt.wait(static_cast<int>(std::clamp(poll_ms, kPollRestMsMin, kPollRestMsMax))));
+  } while (!arrives_within(interrupt, std::clamp(poll_ms, kPollRestMsMin, kPollRestMsMax)));
+  while (interrupt.next()) continue;
   return ProgressEnd::waiting;
 }
 

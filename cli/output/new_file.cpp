@@ -13,6 +13,7 @@
 #include "cli/client/contexts.hpp"
 #include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
+#include "sdk/os/platform.hpp"
 
 namespace skep::cli {
 namespace {
@@ -39,7 +40,8 @@ Result<NewFile> NewFile::create(const std::string& path) {
   const char* temporary = made.temporary_.c_str();
   // Always create the file ourselves: an existing one would keep its owner and mode.
   if (::unlink(temporary) != 0 && errno != ENOENT) return fail_errno(temporary);
-  made.file_ = Descriptor(::open(made.folder_.c_str(), O_WRONLY | O_TMPFILE | O_CLOEXEC, 0600));
+  made.file_ =
+      Descriptor(::open(made.folder_.c_str(), O_WRONLY | os::kOpenUnnamed | O_CLOEXEC, 0600));
   made.has_name_ = !made.file_;
   if (made.has_name_)
     made.file_ = Descriptor(::open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
@@ -54,7 +56,7 @@ NewFile::~NewFile() {
 Status NewFile::write(std::string_view bytes) {
   if ((unflushed_ += bytes.size()) > kFlushBytes) {
     unflushed_ = 0;
-    ::sync_file_range(file_.get(), 0, 0, SYNC_FILE_RANGE_WRITE);  // fsync() reports any error
+    os::start_writeback(file_.get());  // fsync() reports any error
   }
   return write_fully(file_.get(), bytes, path_);
 }

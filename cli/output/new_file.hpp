@@ -1,7 +1,7 @@
 // An output file that appears at its path only once it is complete and synced. Its mode is 0600.
 //
 // Until then it has no name (O_TMPFILE), so even a killed program leaves nothing behind. Where that
-// isn't supported, as on NFS, it is named PATH.new. Calls block; errors include the path.
+// isn't supported, as on NFS and macOS, it is named PATH.new. Calls block; errors include the path.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -17,6 +17,7 @@
 #include "cli/output/new_file.hpp"
 #include "core/base/printable.hpp"
 #include "lib/os_error.hpp"
+#include "sdk/os/platform.hpp"
 
 namespace skep::cli {
 namespace {
@@ -60,7 +61,7 @@ ssize_t write_escaped(void* cookie, const char* bytes, size_t size) {
 }
 
 FILE* open_escaped(EscapedStream& stream, int buffering) {
-  FILE* const file = fopencookie(&stream, "w", {nullptr, write_escaped, nullptr, nullptr});
+  FILE* const file = os::open_custom_stream<write_escaped>(&stream);
   SKEP_ASSERT(file != nullptr, "there is memory for a stream at the start");
   std::setvbuf(file, nullptr, buffering, 0);
   return file;

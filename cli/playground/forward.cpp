@@ -27,7 +27,7 @@
 
 #include "cli/playground/process.hpp"
 #include "lib/os_error.hpp"
-#include "sdk/os/namespaces.hpp"
+#include "sdk/os/linux/namespaces.hpp"
 #include "sdk/os/process.hpp"
 
 namespace skep::cli::playground {
@@ -192,8 +192,7 @@ Status run_relay(const Layout& layout, const Forward& forward) {
       return 0;
     });
     if (child) {
-      slot.process = child->pid();
-      child->release();
+      slot.process = child->release();
     } else {
       slot.last_use = 0;
     }

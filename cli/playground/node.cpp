@@ -23,7 +23,7 @@
 #include "cli/playground/process.hpp"
 #include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
-#include "sdk/os/pidfd.hpp"
+#include "sdk/os/linux/pidfd.hpp"
 #include "sdk/os/process.hpp"
 #include "sdk/os/sockets.hpp"
 

@@ -23,8 +23,8 @@
 #include "core/base/text.hpp"
 #include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
-#include "sdk/os/namespaces.hpp"
-#include "sdk/os/pidfd.hpp"
+#include "sdk/os/linux/namespaces.hpp"
+#include "sdk/os/linux/pidfd.hpp"
 #include "sdk/os/process.hpp"
 
 namespace skep::cli::playground {

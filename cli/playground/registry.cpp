@@ -24,7 +24,7 @@
 #include "core/base/text.hpp"
 #include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
-#include "sdk/os/namespaces.hpp"
+#include "sdk/os/linux/namespaces.hpp"
 
 namespace skep::cli::playground {
 namespace {

@@ -14,6 +14,7 @@
 #include "core/rules/image_reference.hpp"
 #include "core/rules/platforms.hpp"
 #include "lib/os_error.hpp"
+#include "sdk/os/files.hpp"
 #include "sdk/os/process.hpp"
 
 namespace skep::cli {
@@ -207,13 +208,11 @@ struct PlatformBuilds {
       words.insert(words.end(), {"save", tag});
       if (builder.name == "podman") words.push_back("--quiet");
     }
-    int ends[2];  // a socket can't be opened as /dev/stdout
-    if (::pipe2(ends, O_CLOEXEC) != 0) return fail_errno("can't create a pipe");
-    Descriptor reader(ends[0]), writer(ends[1]);
-    const os::Command command{.arguments = words, .output = writer.get()};
+    SKEP_TRY_ASSIGN(os::Pipe pipe, os::make_pipe());  // a socket can't be opened as /dev/stdout
+    const os::Command command{.arguments = words, .output = pipe.writer.get()};
     SKEP_TRY_ASSIGN(os::Child child, os::spawn(command));
-    writer.reset();
-    SKEP_TRY_ASSIGN(const PlatformImage image, files.read_archive(reader.get()));
+    pipe.writer.reset();
+    SKEP_TRY_ASSIGN(const PlatformImage image, files.read_archive(pipe.reader.get()));
     if (child.wait() != 0) return fail(ErrorKind::precondition, builder.name + " can't save it");
     return image;
   }

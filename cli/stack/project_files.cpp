@@ -14,6 +14,7 @@
 #include <filesystem>
 
 #include "sdk/os/files.hpp"
+#include "sdk/os/platform.hpp"
 
 namespace skep::cli {
 namespace {

@@ -11,8 +11,8 @@
 
 #include "daemon/base/random_ids.hpp"
 #include "lib/os_error.hpp"
+#include "sdk/os/linux/systemd.hpp"
 #include "sdk/os/sockets.hpp"
-#include "sdk/os/systemd.hpp"
 
 namespace skep::base {
 

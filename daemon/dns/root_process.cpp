@@ -19,7 +19,7 @@
 #include "daemon/dns/task_namespace.hpp"
 #include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
-#include "sdk/os/namespaces.hpp"
+#include "sdk/os/linux/namespaces.hpp"
 #include "sdk/os/process.hpp"
 #include "sdk/os/sockets.hpp"
 

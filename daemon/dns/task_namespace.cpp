@@ -18,7 +18,7 @@
 #include "daemon/dns/control.hpp"
 #include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
-#include "sdk/os/namespaces.hpp"
+#include "sdk/os/linux/namespaces.hpp"
 
 namespace skep::dns {
 namespace {

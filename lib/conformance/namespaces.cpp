@@ -13,7 +13,7 @@
 #include <thread>
 
 #include "lib/os_error.hpp"
-#include "sdk/os/namespaces.hpp"
+#include "sdk/os/linux/namespaces.hpp"
 
 namespace skep::conformance {
 namespace {

@@ -3,13 +3,18 @@
 find_package(OpenSSL REQUIRED)
 find_package(Boost 1.81 REQUIRED)
 
+skep_library(skep_plugin_note SOURCES note.cpp LINK skep_sdk skep_model PRIVATE_LINK OpenSSL::Crypto fmt::fmt)
+if(SKEP_CLIENT)
+  return()
+endif()
+
 skep_library(skep_plugin_host_lib
-  SOURCES catalog.cpp helper.cpp instance.cpp note.cpp spawner.cpp
+  SOURCES catalog.cpp checked_file.cpp helper.cpp instance.cpp spawner.cpp
     utf8.cpp wire.cpp worker_pool.cpp
-  LINK skep_os skep_sdk skep_model Boost::headers Threads::Threads
-  PRIVATE_LINK OpenSSL::Crypto fmt::fmt ${CMAKE_DL_LIBS})
+  LINK skep_os skep_plugin_note Boost::headers Threads::Threads
+  PRIVATE_LINK fmt::fmt ${CMAKE_DL_LIBS})
 # The helper needs none of these. In one unit with the rest, they would make it load OpenSSL.
-set_source_files_properties(helper.cpp note.cpp spawner.cpp worker_pool.cpp
+set_source_files_properties(checked_file.cpp helper.cpp spawner.cpp worker_pool.cpp
   PROPERTIES UNITY_GROUP hosts)
 
 # The helper is kept small: our code is linked in, and it uses neither OpenSSL nor fmt. libstdc++ stays shared on

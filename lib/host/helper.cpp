@@ -29,7 +29,7 @@
 #include "lib/host/utf8.hpp"
 #include "lib/host/wire.hpp"
 #include "sdk/os/descriptor.hpp"
-#include "sdk/os/pidfd.hpp"
+#include "sdk/os/linux/pidfd.hpp"
 
 namespace skep::host {
 namespace {

@@ -14,6 +14,7 @@
 #include <utility>
 #include <vector>
 
+#include "sdk/os/linux/pidfd.hpp"
 #include "sdk/os/process.hpp"
 
 namespace skep::host {
@@ -93,10 +94,12 @@ Result<Child> spawn_child_here(const ChildPlan& plan) {
                                            .errors = plan.output,
                                            .more_files = {plan.socket, plan.file},
                                            .own_session = true});
-  if (child) return Child{child->pid(), child->release().release()};
-  return fail(child.error().number == ENOENT ? ErrorKind::not_found : ErrorKind::internal,
-              "the helper program " + plan.program + " can't be started (" +
-                  child.error().reason() + "); install it again");
+  const int pidfd = child ? pidfd_open(child->pid(), 0) : -1;
+  if (pidfd >= 0) return Child{child->release(), pidfd};
+  const os::Error error = child ? os::Error{errno} : child.error();
+  return fail(error.number == ENOENT ? ErrorKind::not_found : ErrorKind::internal,
+              "the helper program " + plan.program + " can't be started (" + error.reason() +
+                  "); install it again");
 }
 
 Result<Child> spawn_child(const ChildPlan& plan) {

@@ -10,7 +10,7 @@
 #include <system_error>
 
 #include "sdk/os/files.hpp"
-#include "sdk/os/namespaces.hpp"
+#include "sdk/os/linux/namespaces.hpp"
 #include "skep/cpp/driver.hpp"
 
 namespace skep::lb_ebpf {

@@ -4,7 +4,7 @@
 
 #include "sdk/os/files.hpp"
 #include "sdk/os/json.hpp"
-#include "sdk/os/namespaces.hpp"
+#include "sdk/os/linux/namespaces.hpp"
 #include "sdk/os/process.hpp"
 #include "sdk/os/text.hpp"
 

@@ -71,8 +71,7 @@ pid_t spawn_program(std::vector<std::string> arguments, const std::vector<int>& 
                                            .more_files = files,
                                            .environment = std::vector<std::string>()});
   if (!child) throw sdk::Failure(SKEP_E_INTERNAL, child.error().message());
-  child->release();
-  return child->pid();
+  return child->release();
 }
 
 Descriptor lock_root(const std::filesystem::path& folder) {

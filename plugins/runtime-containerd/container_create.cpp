@@ -30,7 +30,7 @@
 #include "runtime-containerd/text.hpp"
 #include "runtime-containerd/user.hpp"
 #include "sdk/os/files.hpp"
-#include "sdk/os/systemd.hpp"
+#include "sdk/os/linux/systemd.hpp"
 #include "shim.pb.h"
 
 namespace skep::containerd {

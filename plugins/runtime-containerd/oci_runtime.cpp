@@ -10,8 +10,8 @@
 #include <sstream>
 
 #include "sdk/os/files.hpp"
+#include "sdk/os/linux/systemd.hpp"
 #include "sdk/os/process.hpp"
-#include "sdk/os/systemd.hpp"
 #include "skep/cpp/driver.hpp"
 
 namespace skep::containerd {

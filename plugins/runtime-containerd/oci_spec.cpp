@@ -24,7 +24,7 @@
 #include "runtime-containerd/cgroup.hpp"
 #include "runtime-containerd/seccomp.hpp"
 #include "runtime-containerd/text.hpp"
-#include "sdk/os/systemd.hpp"
+#include "sdk/os/linux/systemd.hpp"
 #include "sdk/os/text.hpp"
 
 namespace skep::containerd {

@@ -8,7 +8,7 @@
 #include <zstd.h>
 
 #include "sdk/os/files.hpp"
-#include "sdk/os/namespaces.hpp"
+#include "sdk/os/linux/namespaces.hpp"
 #include "sdk/os/process.hpp"
 #include "skep/cpp/driver.hpp"
 

@@ -7,7 +7,7 @@
 #include <cerrno>
 #include <cstring>
 
-#include "sdk/os/namespaces.hpp"
+#include "sdk/os/linux/namespaces.hpp"
 #include "skep/cpp/driver.hpp"
 
 namespace skep::net {

@@ -9,7 +9,7 @@
 #include <string>
 
 #include "sdk/os/descriptor.hpp"
-#include "sdk/os/namespaces.hpp"
+#include "sdk/os/linux/namespaces.hpp"
 
 namespace skep::net {
 

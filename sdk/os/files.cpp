@@ -3,11 +3,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/os/files.hpp"
 
-#include <sys/mman.h>
 #include <sys/stat.h>
 
 #include <algorithm>
 #include <cstdio>
+
+#include "sdk/os/platform.hpp"
 
 namespace skep::os {
 
@@ -86,9 +87,20 @@ Result<> sync_path(const std::string& path) {
 }
 
 Result<Descriptor> memory_file(std::string_view content) {
-  Descriptor file(memfd_create("skep", MFD_CLOEXEC));
+  Descriptor file(open_memory_file());
   if (!file) return cant("create", "a file in memory");
   return write_all(file.get(), content, "a file in memory", 0).map([&] { return std::move(file); });
+}
+
+Descriptor close_on_exec(int file) {
+  if (file >= 0) fcntl(file, F_SETFD, FD_CLOEXEC);
+  return Descriptor(file);
+}
+
+Result<Pipe> make_pipe() {
+  int ends[2];
+  if (pipe(ends) != 0) return cant("create", "a pipe");
+  return Pipe{close_on_exec(ends[0]), close_on_exec(ends[1])};
 }
 
 std::string file_identity(const std::string& path) {

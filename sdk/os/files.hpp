@@ -52,6 +52,16 @@ Result<> sync_path(const std::string& path);
 // A file in memory with this content, positioned at its start. Unlike a pipe, it never fills.
 Result<Descriptor> memory_file(std::string_view content = {});
 
+// Takes ownership of a new descriptor, and sets its close-on-exec flag. Passes -1 on, and leaves errno as it is then.
+Descriptor close_on_exec(int file);
+
+// Both ends have close-on-exec.
+struct Pipe {
+  Descriptor reader;
+  Descriptor writer;
+};
+Result<Pipe> make_pipe();
+
 // The file's device and inode as text, to detect that an open file was replaced. Empty if missing.
 std::string file_identity(const std::string& path);
 

@@ -1,34 +1,35 @@
 // Child processes. Programs start with posix_spawn, whose cost doesn't depend on the parent's size.
+//
+// Linux and macOS share no call that waits for one child with a timeout, so wait_for() polls. A child's pid stays
+// reserved until we reap it, so a signal can't reach another process.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/os/process.hpp"
 
-#include <poll.h>
 #include <signal.h>
 #include <spawn.h>
 #include <sys/wait.h>
 
+#include <algorithm>
+#include <thread>
+
 #include "sdk/os/files.hpp"
-#include "sdk/os/pidfd.hpp"
+#include "sdk/os/platform.hpp"
 
 namespace skep::os {
 namespace {
 
-using std::chrono::milliseconds;
+using std::chrono::milliseconds, std::chrono::steady_clock;
 
 constexpr milliseconds kKillTimeout{200};
 constexpr milliseconds kBoundsCheckPeriod{10};
-
-Result<Child> own_child(pid_t pid, std::string_view name) {
-  if (Descriptor pidfd{pidfd_open(pid, 0)}) return Child(pid, std::move(pidfd));
-  const int number = errno;
-  kill(pid, SIGKILL);
-  waitpid(pid, nullptr, 0);
-  return cant("start", name, number);
-}
+// A pause between two polls is this part of the child's age, so its end is noticed at most 6 % late.
+constexpr int kPausesPerAge = 16;
+constexpr std::chrono::nanoseconds kPauseMin = std::chrono::microseconds(100),
+                                   kPauseMax = milliseconds(10);
 
 // Adds the `actions` that give the child its descriptors. Returns 0 or an errno. `copies` must stay
 // open until the program has started.
-int assign_files(const Command& command, posix_spawn_file_actions_t& actions,
+int assign_files(const Command& command, posix_spawn_file_actions_t& actions, int& flags,
                  std::vector<Descriptor>& copies) {
   std::vector<int> files = command.more_files;
   files.insert(files.begin(), {command.input, command.output, command.errors});
@@ -37,7 +38,7 @@ int assign_files(const Command& command, posix_spawn_file_actions_t& actions,
   for (int number = 0; number < end && error == 0; ++number) {
     if (files[number] == kNullDevice) {
       error = posix_spawn_file_actions_addopen(&actions, number, "/dev/null", O_RDWR, 0);
-    } else if (files[number] != number || fcntl(number, F_GETFD) == FD_CLOEXEC) {
+    } else if (files[number] != number || fcntl(number, F_GETFD) >= 0) {
       // Copy the descriptor to a number above all those that the child gets. Otherwise one dup2
       // could overwrite a descriptor that a later dup2 still has to copy.
       const Descriptor& copy = copies.emplace_back(fcntl(files[number], F_DUPFD_CLOEXEC, end));
@@ -45,44 +46,60 @@ int assign_files(const Command& command, posix_spawn_file_actions_t& actions,
     }
   }
   if (error != 0 || command.inherits_files) return error;
-  return posix_spawn_file_actions_addclosefrom_np(&actions, end);
+  return close_other_files(actions, flags, end);
 }
 
 // Waits for the child. Returns 0 when it ends, ETIMEDOUT on timeout, or EFBIG on too much output.
 int wait_within_bounds(Child& child, int output, const RunOptions& options) {
-  const auto begun = std::chrono::steady_clock::now();
+  const auto begun = steady_clock::now();
   while (true) {
     const bool ended = child.wait_for(kBoundsCheckPeriod).has_value();
     if (std::cmp_greater(lseek(output, 0, SEEK_END), options.output_bytes_max)) return EFBIG;
     if (ended) return 0;
-    if (options.timeout && std::chrono::steady_clock::now() - begun > *options.timeout)
-      return ETIMEDOUT;
+    if (options.timeout && steady_clock::now() - begun > *options.timeout) return ETIMEDOUT;
   }
 }
 
 }  // namespace
 
 Child::~Child() {
-  if (!pidfd_ || status_) return;
+  if (pid_ == 0) return;
   kill();
   wait_for(kKillTimeout);
 }
 
-int Child::wait() {
-  if (status_) return *status_;
+void Child::reap(int options) {
+  if (status_) return;
   int raw = 0;
-  if (TEMP_FAILURE_RETRY(waitpid(pid_, &raw, 0)) != pid_) return status_.emplace(255);
-  return status_.emplace(WIFEXITED(raw) ? WEXITSTATUS(raw) : 128 + WTERMSIG(raw));
+  pid_t ended = 0;
+  do {
+    ended = waitpid(pid_, &raw, options);
+  } while (ended < 0 && errno == EINTR);
+  if (ended < 0) status_ = 255;
+  if (ended > 0) status_ = WIFEXITED(raw) ? WEXITSTATUS(raw) : 128 + WTERMSIG(raw);
+}
+
+int Child::wait() {
+  reap(0);
+  return *status_;
 }
 
 std::optional<int> Child::wait_for(milliseconds timeout) {
-  pollfd end{pidfd_.get(), POLLIN, 0};
-  if (TEMP_FAILURE_RETRY(poll(&end, 1, static_cast<int>(timeout.count()))) > 0) wait();
-  return status_;
+  const auto deadline = steady_clock::now() + timeout;
+  while (true) {
+    reap(WNOHANG);
+    const auto now = steady_clock::now();
+    if (status_ || now >= deadline) return status_;
+    const auto pause = std::clamp((now - started_at_) / kPausesPerAge, kPauseMin, kPauseMax);
+    std::this_thread::sleep_for(std::min(pause, deadline - now));
+  }
 }
 
-void Child::kill() {
-  pidfd_send_signal(pidfd_.get(), SIGKILL, nullptr, 0);
+void Child::kill(int signal) {
+  siginfo_t
+      state{};  // this call fails if other code has reaped the process, whose pid is then free
+  if (!status_ && waitid(P_PID, static_cast<id_t>(pid_), &state, WEXITED | WNOHANG | WNOWAIT) == 0)
+    ::kill(pid_, signal);
 }
 
 Result<Child> spawn(const Command& command) {
@@ -96,13 +113,14 @@ Result<Child> spawn(const Command& command) {
   posix_spawnattr_setsigmask(&attributes, &signals);
   sigfillset(&signals);
   posix_spawnattr_setsigdefault(&attributes, &signals);
-  const int session = command.own_session ? POSIX_SPAWN_SETSID | POSIX_SPAWN_SETSIGDEF : 0;
-  posix_spawnattr_setflags(&attributes, static_cast<short>(POSIX_SPAWN_SETSIGMASK | session));
+  int flags = POSIX_SPAWN_SETSIGMASK;
+  if (command.own_session) flags |= POSIX_SPAWN_SETSID | POSIX_SPAWN_SETSIGDEF;
   posix_spawn_file_actions_t actions;
   posix_spawn_file_actions_init(&actions);
   std::vector<Descriptor> copies;
   pid_t pid = 0;
-  int error = assign_files(command, actions, copies);
+  int error = assign_files(command, actions, flags, copies);
+  posix_spawnattr_setflags(&attributes, static_cast<short>(flags));
   if (error == 0) {
     error = posix_spawnp(&pid, arguments[0], &actions, &attributes, arguments.data(),
                          command.environment ? environment.data() : environ);
@@ -110,14 +128,14 @@ Result<Child> spawn(const Command& command) {
   posix_spawn_file_actions_destroy(&actions);
   posix_spawnattr_destroy(&attributes);
   if (error != 0) return cant("start", arguments[0], error);
-  return own_child(pid, arguments[0]);
+  return Child(pid);
 }
 
 Result<Child> fork_child(const std::function<int()>& body) {
   const pid_t pid = fork();
   if (pid == 0) _exit(body());
   if (pid < 0) return cant("start", "a process");
-  return own_child(pid, "a process");
+  return Child(pid);
 }
 
 // Input and output are in-memory files, not pipes, so parent and child can't block each other.
@@ -135,7 +153,7 @@ Result<Exit> run(Command command, const RunOptions& options) {
   if (const int exceeded = wait_within_bounds(*child, output->get(), options)) {
     if (command.own_session) killpg(child->pid(), SIGKILL);
     child->kill();
-    if (options.reap_later) options.reap_later(child->release().release());
+    if (options.reap_later) options.reap_later(child->release());
     return cant("finish", command.arguments[0], exceeded);
   }
   Result<std::string> text = read_up_to(output->get(), options.output_bytes_max, "the output", 0);

@@ -8,6 +8,7 @@
 #include <sys/resource.h>
 
 #include <chrono>
+#include <csignal>
 #include <functional>
 #include <optional>
 #include <vector>
@@ -40,8 +41,9 @@ struct Command {
 // ended it. The status is 255 if other code has reaped the process. One thread at a time.
 class Child {
  public:
-  Child(pid_t pid, Descriptor pidfd) : pid_(pid), pidfd_(std::move(pidfd)) {}
-  Child(Child&&) = default;
+  explicit Child(pid_t pid) : pid_(pid) {}
+  Child(Child&& other) noexcept
+      : pid_(other.release()), started_at_(other.started_at_), status_(other.status_) {}
   // Kills the process, and waits up to 200 ms for it to end. A process that is stuck in the kernel
   // for longer is left unreaped.
   ~Child();
@@ -51,14 +53,16 @@ class Child {
   int wait();
   // Like wait(), but returns nullopt if the process still runs after `timeout`.
   std::optional<int> wait_for(std::chrono::milliseconds timeout);
-  // Sends SIGKILL, and doesn't wait.
-  void kill();
-  // Lets the process run on, and returns its pidfd. The caller must reap it.
-  Descriptor release() { return std::move(pidfd_); }
+  // Sends the signal unless the process has been reaped, and doesn't wait.
+  void kill(int signal = SIGKILL);
+  // Lets the process run on, and returns its pid. The caller must reap it, and may only destroy this object.
+  pid_t release() { return std::exchange(pid_, 0); }
 
  private:
+  void reap(int options);
+
   pid_t pid_;
-  Descriptor pidfd_;
+  std::chrono::steady_clock::time_point started_at_ = std::chrono::steady_clock::now();
   std::optional<int> status_;
 };
 
@@ -73,8 +77,8 @@ struct RunOptions {
   std::string_view input = {};  // replaces the command's standard input
   std::optional<std::chrono::milliseconds> timeout = {};
   size_t output_bytes_max = 256 << 20;
-  // If set, this function gets the pidfd of a program that was killed, and must reap it.
-  void (*reap_later)(int pidfd) = nullptr;
+  // If set, this function gets the pid of a program that was killed, and must reap it.
+  void (*reap_later)(pid_t pid) = nullptr;
 };
 struct Exit {
   int status = 0;      // see Child

@@ -5,6 +5,9 @@
 #include <sys/stat.h>
 #include <sys/un.h>
 
+#include "sdk/os/files.hpp"
+#include "sdk/os/platform.hpp"
+
 namespace skep::os {
 namespace {
 
@@ -19,8 +22,12 @@ bool call_with_path(int (*call)(int, const sockaddr*, socklen_t), int socket,
 
 }  // namespace
 
+Descriptor open_socket(int family, int type) {
+  return close_on_exec(socket(family, type | kSocketCloseOnExec, 0));
+}
+
 Result<Descriptor> listen_unix(const std::string& path, int type) {
-  Descriptor made(socket(AF_UNIX, type | SOCK_CLOEXEC, 0));
+  Descriptor made = open_socket(AF_UNIX, type);
   // Set the mode before bind(): the socket file inherits it, so others never have access.
   const bool bound =
       made && fchmod(made.get(), 0600) == 0 && call_with_path(bind, made.get(), path);
@@ -29,22 +36,23 @@ Result<Descriptor> listen_unix(const std::string& path, int type) {
 }
 
 Result<Descriptor> connect_unix(const std::string& path, int type, std::chrono::seconds timeout) {
-  Descriptor made(socket(AF_UNIX, type | SOCK_CLOEXEC, 0));
+  Descriptor made = open_socket(AF_UNIX, type);
   if (!made || !set_timeout(made.get(), timeout) || !call_with_path(connect, made.get(), path))
     return cant("connect to", path);
   return made;
 }
 
 bool set_timeout(int socket, std::chrono::seconds timeout) {
-  const timeval limit{.tv_sec = timeout.count()};
+  const timeval limit{.tv_sec = static_cast<time_t>(timeout.count())};
   return setsockopt(socket, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit) == 0 &&
          setsockopt(socket, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit) == 0;
 }
 
 Result<SocketPair> socket_pair(int type) {
   int ends[2];
-  if (socketpair(AF_UNIX, type | SOCK_CLOEXEC, 0, ends) != 0) return cant("make", "a socket pair");
-  return SocketPair{Descriptor(ends[0]), Descriptor(ends[1])};
+  if (socketpair(AF_UNIX, type | kSocketCloseOnExec, 0, ends) != 0)
+    return cant("make", "a socket pair");
+  return SocketPair{close_on_exec(ends[0]), close_on_exec(ends[1])};
 }
 
 }  // namespace skep::os

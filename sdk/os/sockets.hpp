@@ -14,6 +14,9 @@
 
 namespace skep::os {
 
+// A new socket of any family. On failure it is empty, and errno is set.
+Descriptor open_socket(int family, int type);
+
 // Listens on a new socket file at `path`, which must not exist. Only the same user can connect.
 Result<Descriptor> listen_unix(const std::string& path, int type);
 // Connects to a Unix socket. A non-zero `timeout` applies to connecting, and to each later send and

@@ -19,7 +19,7 @@
 #include "core/base/printable.hpp"
 #include "daemon/base/async/within.hpp"
 #include "lib/os_error.hpp"
-#include "sdk/os/pidfd.hpp"
+#include "sdk/os/linux/pidfd.hpp"
 #include "sdk/os/process.hpp"
 #include "sdk/os/sockets.hpp"
 
@@ -51,8 +51,9 @@ Status ArchiveProcess::start(std::vector<std::string> arguments) {
   socket_.assign(asio::local::stream_protocol(), ends.ours.release());
   SKEP_TRY_ASSIGN(os::Child child, os::spawn({.arguments = arguments, .input = ends.theirs.get()}));
   process_ = Descriptor(pidfd_open(child.pid(), 0));
-  if (!process_) return fail_errno("can't start " + arguments[0]);
-  reaper_.start(reap_archive(child.release(), child.pid()));
+  Descriptor exit(pidfd_open(child.pid(), 0));
+  if (!process_ || !exit) return fail_errno("can't start " + arguments[0]);
+  reaper_.start(reap_archive(std::move(exit), child.release()));
   return {};
 }
 

@@ -25,7 +25,7 @@
 #include "daemon/base/async/signal.hpp"
 #include "daemon/base/clock.hpp"
 #include "lib/host/spawner.hpp"
-#include "sdk/os/pidfd.hpp"
+#include "sdk/os/linux/pidfd.hpp"
 
 namespace skep::agent {
 

@@ -15,7 +15,7 @@
 #include "daemon/base/random_ids.hpp"
 #include "daemon/image_store/image_folders.hpp"
 #include "sdk/os/json.hpp"
-#include "sdk/os/systemd.hpp"
+#include "sdk/os/linux/systemd.hpp"
 
 namespace skep::api {
 namespace {

@@ -12,6 +12,7 @@
 #include "core/base/text.hpp"
 #include "lib/host/spawner.hpp"
 #include "lib/os_error.hpp"
+#include "sdk/os/linux/pidfd.hpp"
 #include "sdk/os/process.hpp"
 
 namespace skep::api {
@@ -31,6 +32,10 @@ std::vector<std::string> ps_fields(const std::string& line, size_t count = SIZE_
   return fields;
 }
 
+void reap_killed_ps(pid_t pid) {
+  if (const int pidfd = pidfd_open(pid, 0); pidfd >= 0) host::reap_later(pidfd);
+}
+
 // Returns what ps prints, errors included.
 Result<std::string> run_ps(const std::string& arguments) {
   const os::Command command{.arguments = ps_fields("ps " + arguments),
@@ -39,7 +44,7 @@ Result<std::string> run_ps(const std::string& arguments) {
                             .environment = std::vector<std::string>{"LC_ALL=C.UTF-8"}};
   os::Result<os::Exit> ps = os::run(
       command,
-      {.timeout = kPsTimeMax, .output_bytes_max = kPsBytesMax, .reap_later = host::reap_later});
+      {.timeout = kPsTimeMax, .output_bytes_max = kPsBytesMax, .reap_later = reap_killed_ps});
   if (ps) return std::move(ps->output);
   if (ps.error().number == ETIMEDOUT) return fail(ErrorKind::deadline, "ps took longer than 5 s");
   if (ps.error().number == EFBIG) return fail(ErrorKind::too_large, "ps printed more than 16 MiB");

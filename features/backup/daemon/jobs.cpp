@@ -14,7 +14,7 @@
 #include "features/backup/rules/state.hpp"
 #include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
-#include "sdk/os/pidfd.hpp"
+#include "sdk/os/linux/pidfd.hpp"
 #include "sdk/os/process.hpp"
 #include "sdk/os/sockets.hpp"
 

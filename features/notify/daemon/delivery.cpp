@@ -14,7 +14,7 @@
 #include "daemon/base/random_ids.hpp"
 #include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
-#include "sdk/os/pidfd.hpp"
+#include "sdk/os/linux/pidfd.hpp"
 #include "sdk/os/process.hpp"
 
 namespace skep::notify {

@@ -23,7 +23,7 @@
 #include "daemon/agent/networks/kernel_tables.hpp"
 #include "daemon/base/folders.hpp"
 #include "sdk/os/descriptor.hpp"
-#include "sdk/os/namespaces.hpp"
+#include "sdk/os/linux/namespaces.hpp"
 
 namespace skep::agent {
 namespace {

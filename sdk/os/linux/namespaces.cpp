@@ -1,7 +1,7 @@
 // Enters, names and removes network namespaces. A namespace lives as long as a bind mount, a
 // thread, a descriptor or a socket refers to it.
 // SPDX-License-Identifier: Apache-2.0
-#include "sdk/os/namespaces.hpp"
+#include "sdk/os/linux/namespaces.hpp"
 
 #include <fcntl.h>
 #include <linux/magic.h>
