@@ -1,12 +1,12 @@
 # skep: a container-cluster orchestrator.
 #
 # One module per folder, one target per module. docs/internals/architecture.md lists the allowed dependencies, and `./dev tidy`
-# enforces them. There is one preset (RelWithDebInfo, assertions on); `./dev` drives it.
+# enforces them. `./dev` drives the preset `default` (RelWithDebInfo, assertions on). The preset `client` needs no `./dev`.
 cmake_minimum_required(VERSION 3.25)
 
-# The clang versions in Debian 12 and 13.
-find_program(CMAKE_C_COMPILER NAMES clang-16 clang-19 REQUIRED)
-find_program(CMAKE_CXX_COMPILER NAMES clang++-16 clang++-19 REQUIRED)
+# The clang versions in Debian 12 and 13, or that of macOS.
+find_program(CMAKE_C_COMPILER NAMES clang-16 clang-19 clang REQUIRED)
+find_program(CMAKE_CXX_COMPILER NAMES clang++-16 clang++-19 clang++ REQUIRED)
 project(skep VERSION 1.0.0 LANGUAGES C CXX)
 set(SKEP_VERSION ${PROJECT_VERSION})  # a release candidate appends -rc1
 
@@ -30,24 +30,31 @@ if(SKEP_COVERAGE)
   string(APPEND CMAKE_EXE_LINKER_FLAGS " -fprofile-instr-generate")
 endif()
 option(SKEP_TESTS "configure the tests and the SDK's examples, which need more packages" ON)
+option(SKEP_CLIENT "build only the skep command, without the playground and the tools for drivers" OFF)
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_SOURCE_DIR}/out/bin CACHE PATH "programs")
 set(SKEP_PLUGIN_OUTPUT_DIRECTORY ${CMAKE_SOURCE_DIR}/out/lib/skep/plugins CACHE PATH "plugins")
 
 find_program(SKEP_MOLD mold)
-if(SKEP_MOLD)
+if(SKEP_MOLD AND NOT APPLE)
   add_link_options(-fuse-ld=mold)
 endif()
 include(cmake/hardening.cmake)
 include(cmake/headers.cmake)
 include(cmake/units.cmake)
 include(cmake/skep.cmake)
-include(cmake/proto.cmake)
-
-enable_testing()
 find_package(fmt REQUIRED)
-find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
 
+if(SKEP_CLIENT)
+  foreach(folder sdk lib/host core compose cli features)
+    add_subdirectory(${folder})
+  endforeach()
+  return()
+endif()
+
+include(cmake/proto.cmake)
+find_package(PkgConfig REQUIRED)
+enable_testing()
 foreach(folder sdk lib core compose daemon cli features)
   add_subdirectory(${folder})
 endforeach()

@@ -13,20 +13,6 @@ skep_library(skep_engine_client
     client/engine_client.cpp client/http.cpp client/ssh.cpp
   LINK skep_os skep_model PRIVATE_LINK skep_cli_text Boost::headers OpenSSL::SSL nlohmann_json::nlohmann_json)
 
-skep_library(skep_playground
-  SOURCES playground/ceph.cpp playground/commands.cpp
-    playground/forward.cpp playground/layout.cpp
-    playground/network.cpp playground/node.cpp playground/node_config.cpp playground/node_init.cpp
-    playground/playground.cpp playground/process.cpp playground/registry.cpp
-  LINK skep_model skep_engine_client
-  PRIVATE_LINK skep_driver_harness CLI11::CLI11 nlohmann_json::nlohmann_json LibArchive::LibArchive
-    OpenSSL::Crypto Threads::Threads)
-# Tests run this script from the tree. The playground has it as a string.
-set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS playground/ceph_store.sh)
-file(READ playground/ceph_store.sh script)
-file(CONFIGURE OUTPUT embedded/ceph_store.inc CONTENT "R\"script(@script@)script\"\n" @ONLY)
-target_include_directories(skep_playground PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/embedded)
-
 # Values, tables, templates, histories, the progress display's rules: no socket, no clock.
 skep_library(skep_cli_text
   SOURCES json.cpp values.cpp client/framed_stream.cpp output/listing.cpp output/progress.cpp
@@ -35,37 +21,21 @@ skep_library(skep_cli_text
 skep_library(skep_cli_grammar SOURCES grammar/grammar.cpp
   LINK skep_model PRIVATE_LINK skep_cli_text CLI11::CLI11)
 
-# The templates are embedded in the binary, so `skep plugin new` works without a source tree.
-file(GLOB_RECURSE skep_templates CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/sdk/examples/*)
-add_custom_command(
-  OUTPUT ${CMAKE_CURRENT_BINARY_DIR}/templates.cpp
-  COMMAND ${CMAKE_COMMAND} -DFROM=${CMAKE_SOURCE_DIR}/sdk/examples
-    -DTO=${CMAKE_CURRENT_BINARY_DIR}/templates.cpp -P ${CMAKE_CURRENT_SOURCE_DIR}/plugin/embed.cmake
-  DEPENDS ${skep_templates} plugin/embed.cmake
-  VERBATIM)
-
-# Tools for plugin authors. They work on files and processes, without the daemon.
-skep_library(skep_cli_plugin
-  SOURCES plugin/console.cpp plugin/console_line.cpp plugin/daemon_view.cpp plugin/file_report.cpp
-    plugin/object_book.cpp plugin/project.cpp ${CMAKE_CURRENT_BINARY_DIR}/templates.cpp
-  LINK skep_model skep_cli_text skep_cli_grammar skep_plugin_host_lib skep_elf_facts
-    skep_driver_harness
-  PRIVATE_LINK nlohmann_json::nlohmann_json)
-
 skep_library(skep_no_cli_features SOURCES no_features.cpp LINK skep_model PRIVATE_LINK nlohmann_json::nlohmann_json)
+skep_library(skep_no_linux_tools SOURCES no_linux_tools.cpp LINK skep_cli_grammar PRIVATE_LINK nlohmann_json::nlohmann_json)
 skep_library(skep_cli_commands
   SOURCES clock.cpp client/daemon.cpp client/registry_login.cpp
     commands/containers.cpp commands/copy.cpp commands/endpoint_options.cpp commands/events.cpp
     commands/context.cpp commands/examples.cpp commands/run.cpp
     commands/files.cpp commands/images.cpp commands/inspect.cpp commands/logs.cpp commands/mount_option.cpp
-    commands/net.cpp commands/networks.cpp commands/nodes.cpp commands/plugin.cpp commands/image_files.cpp
+    commands/net.cpp commands/networks.cpp commands/nodes.cpp commands/plugin.cpp commands/plugin_view.cpp commands/image_files.cpp
     commands/option_table.cpp commands/service_options.cpp commands/service_pretty.cpp commands/services.cpp
     commands/snapshot.cpp commands/spec_lists.cpp commands/swarm.cpp commands/swarm_lock.cpp
     commands/ui.cpp
     commands/stats.cpp commands/status.cpp
     commands/system.cpp commands/task_rows.cpp commands/users.cpp commands/stored_images.cpp commands/volumes.cpp
     client/volume_data.cpp commands/volume_copies.cpp output/new_file.cpp output/converge.cpp output/job_runs.cpp output/signals.cpp output/terminal.cpp
-  LINK skep_model skep_engine_client skep_cli_text skep_cli_grammar skep_cli_plugin skep_no_cli_features
+  LINK skep_model skep_engine_client skep_cli_text skep_cli_grammar skep_plugin_note skep_no_cli_features skep_no_linux_tools
   PRIVATE_LINK nlohmann_json::nlohmann_json LibArchive::LibArchive OpenSSL::Crypto)
 target_compile_definitions(skep_cli_commands PUBLIC SKEP_VERSION="${SKEP_VERSION}")
 
@@ -83,8 +53,8 @@ skep_library(skep_cli_import
 skep_library(skep_cli_machine
   SOURCES machine/add.cpp machine/archives.cpp machine/cluster.cpp machine/cluster_lock.cpp machine/commands.cpp
     machine/facts.cpp machine/known_machines.cpp machine/machine.cpp machine/plan.cpp machine/remove.cpp machine/rolling.cpp machine/safety.cpp
-  LINK skep_cli_commands PRIVATE_LINK nlohmann_json::nlohmann_json Threads::Threads)
-# The scripts that it runs on machines become constants.
+  LINK skep_cli_commands PRIVATE_LINK nlohmann_json::nlohmann_json LibArchive::LibArchive Threads::Threads)
+# The scripts that it runs become constants.
 set(script_names Check Install Probe Survey)
 set(script_files ../packaging/check machine/install.sh machine/probe.sh machine/survey.sh)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${script_files})
@@ -97,5 +67,43 @@ target_include_directories(skep_cli_machine PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/
 
 add_executable(skep main.cpp)
 target_include_directories(skep PRIVATE ${CMAKE_SOURCE_DIR})
-target_link_libraries(skep PRIVATE skep_cli_import skep_cli_machine skep_cli_stack skep_cli_commands skep_playground)
+target_link_libraries(skep PRIVATE skep_cli_import skep_cli_machine skep_cli_stack)
 skep_warnings(skep)
+if(SKEP_CLIENT)
+  return()
+endif()
+
+# The rest needs Linux.
+skep_library(skep_playground
+  SOURCES playground/ceph.cpp playground/commands.cpp
+    playground/forward.cpp playground/layout.cpp
+    playground/network.cpp playground/node.cpp playground/node_config.cpp playground/node_init.cpp
+    playground/playground.cpp playground/process.cpp playground/registry.cpp
+  LINK skep_model skep_engine_client
+  PRIVATE_LINK skep_driver_harness CLI11::CLI11 nlohmann_json::nlohmann_json LibArchive::LibArchive
+    OpenSSL::Crypto Threads::Threads)
+# Tests run this script from the tree. The playground has it as a string.
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS playground/ceph_store.sh)
+file(READ playground/ceph_store.sh script)
+file(CONFIGURE OUTPUT embedded/ceph_store.inc CONTENT "R\"script(@script@)script\"\n" @ONLY)
+target_include_directories(skep_playground PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/embedded)
+
+# The templates are embedded in the binary, so `skep plugin new` works without a source tree.
+file(GLOB_RECURSE skep_templates CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/sdk/examples/*)
+add_custom_command(
+  OUTPUT ${CMAKE_CURRENT_BINARY_DIR}/templates.cpp
+  COMMAND ${CMAKE_COMMAND} -DFROM=${CMAKE_SOURCE_DIR}/sdk/examples
+    -DTO=${CMAKE_CURRENT_BINARY_DIR}/templates.cpp -P ${CMAKE_CURRENT_SOURCE_DIR}/plugin/embed.cmake
+  DEPENDS ${skep_templates} plugin/embed.cmake
+  VERBATIM)
+
+# Tools for plugin authors. They work on files and processes, without the daemon.
+skep_library(skep_cli_plugin
+  SOURCES plugin/console.cpp plugin/console_line.cpp plugin/file_report.cpp
+    plugin/object_book.cpp plugin/project.cpp ${CMAKE_CURRENT_BINARY_DIR}/templates.cpp
+  LINK skep_cli_commands skep_plugin_host_lib skep_elf_facts
+    skep_driver_harness
+  PRIVATE_LINK nlohmann_json::nlohmann_json)
+
+target_sources(skep PRIVATE linux_tools.cpp)
+target_link_libraries(skep PRIVATE skep_cli_plugin skep_playground)

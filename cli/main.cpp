@@ -10,8 +10,8 @@
 #include "cli/commands/commands.hpp"
 #include "cli/features.hpp"
 #include "cli/grammar/grammar.hpp"
+#include "cli/linux_tools.hpp"
 #include "cli/output/terminal.hpp"
-#include "cli/playground/commands.hpp"
 #include "core/base/printable.hpp"
 
 namespace skep::cli {
@@ -84,8 +84,9 @@ int main(int argc, char** argv) {
   add_status_command(root, daemon);
   add_image_commands(root, daemon);
   add_docker_commands(root, daemon);
-  add_playground_commands(grammar.library_app());
+  const std::string_view tool_examples = add_linux_tools(grammar, plugins);
   add_help_examples(grammar);
+  grammar.add_examples(tool_examples);
   for (const skep::CliFeature* feature : skep::cli_features())
     grammar.add_examples(feature->examples);
   try {

@@ -2,6 +2,9 @@
 # of libstdc++. tests/nodes/security/test_hardening.py reads the result from the binaries.
 add_compile_options(-fstack-protector-strong -Wformat -Werror=format-security)
 add_compile_definitions(_GLIBCXX_ASSERTIONS)
+if(APPLE)
+  return()  # its compiler and linker have their own defaults for the rest
+endif()
 add_link_options(-Wl,-z,relro,-z,now,-z,noexecstack)
 if(CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
   add_compile_options(-fstack-clash-protection -fcf-protection)

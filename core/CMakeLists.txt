@@ -17,6 +17,9 @@ skep_library(skep_model
     rules/mounts.cpp rules/network_attachments.cpp rules/networks.cpp rules/platforms.cpp rules/plugins.cpp rules/roles.cpp
     rules/scopes.cpp rules/service_warnings.cpp rules/system_objects.cpp rules/task_templates.cpp rules/ties.cpp rules/validate.cpp rules/volume_steps.cpp
   LINK skep_feature_level skep_no_feature_rules)
+if(SKEP_CLIENT)
+  return()
+endif()
 
 add_subdirectory(model/codec)
 add_subdirectory(raft)

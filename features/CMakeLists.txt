@@ -3,7 +3,6 @@
 # it has one, become the program skep-NAME, which is installed beside the drivers for skepd to start.
 link_libraries(fmt::fmt)
 find_package(nlohmann_json REQUIRED)
-find_package(CURL 7.85 REQUIRED)  # for the jobs; one that doesn't call it doesn't load it
 if(SKEP_COVERAGE)
   add_compile_options(-fprofile-instr-generate -fcoverage-mapping)
 endif()
@@ -16,6 +15,15 @@ set(daemon_uses skep_api skep_manager skep_pki nlohmann_json::nlohmann_json)
 set(cli_headers json)
 set(cli_uses skep_cli_commands nlohmann_json::nlohmann_json)
 
+# The client has no planner, so a feature's commands may call none of its rules.
+if(SKEP_CLIENT)
+  file(GLOB sources CONFIGURE_DEPENDS */cli/*.cpp)
+  set(SKEP_HEADERS ${cli_headers})
+  skep_library(skep_all_feature_cli SOURCES ${sources} LINK ${cli_uses})
+  return()
+endif()
+
+find_package(CURL 7.85 REQUIRED)  # for the jobs; one that doesn't call it doesn't load it
 foreach(part rules daemon cli)
   add_library(skep_all_feature_${part} INTERFACE)
 endforeach()

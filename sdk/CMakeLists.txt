@@ -28,7 +28,8 @@ target_include_directories(skep_sdk INTERFACE
   $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include> $<BUILD_INTERFACE:${SKEP_GENERATED}/include>
   $<INSTALL_INTERFACE:include>)
 
-include(cmake/skep_add_plugin.cmake)
-
 add_subdirectory(os)
-add_subdirectory(net)
+if(NOT SKEP_CLIENT)
+  include(cmake/skep_add_plugin.cmake)
+  add_subdirectory(net)
+endif()

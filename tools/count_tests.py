@@ -7,7 +7,8 @@ their reason, and never count as passed. Failed tests are listed with their caus
 end of the output. The last line is the count, and the exit code is 1 if a test failed or none ran.
 
   count_tests.py FILE.xml...                   prints the slowest tests and the count
-  count_tests.py --write FILE.xml NAME OUTCOME makes a file of one test, for a runner that isn't ctest
+  count_tests.py --write FILE.xml NAME OUTCOME makes a file of one test, for a runner that isn't ctest; OUTCOME is
+                                               "passed", "failed", or the reason why it was skipped
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -95,7 +96,9 @@ def count(paths):
 
 
 def write(path, name, outcome):
-    case = ElementTree.Element("testcase", name=name, status="run" if outcome == "passed" else "fail")
+    case = ElementTree.Element("testcase", name=name, status="fail" if outcome == "failed" else "run")
+    if outcome not in ("passed", "failed"):
+        ElementTree.SubElement(case, "system-out").text = f"SKIP: {outcome}\n"
     suite = ElementTree.Element("testsuite")
     suite.append(case)
     ElementTree.ElementTree(suite).write(path)

@@ -299,47 +299,8 @@ skep plugin logs --follow my-disk
 skep plugin inspect net-vxlan
 # Make a driver log in detail
 skep plugin log-level net-vxlan debug
-# Start a volume driver in C, in the new folder my-disk
-skep plugin new --lang c volume my-disk
 # Load a driver again after you have replaced its file
 skep plugin reload my-disk
-# Call a driver by hand, and restart it after each build
-skep plugin run --watch build/my-disk.so
-# Check that a driver keeps its contract
-skep plugin test build/my-disk.so
-
-# Start a cluster of three nodes on this machine
-sudo skep playground up
-# Remove the nodes with all their data
-sudo skep playground down
-# See which nodes are running
-sudo skep playground status
-# See how the cluster copes with the sudden loss of node2
-sudo skep playground crash node2
-# Shut node2 down as for a reboot
-sudo skep playground shutdown node2
-# See that the containers of node2 keep running without skepd
-sudo skep playground kill node2
-# Freeze node2, as if its machine hung
-sudo skep playground pause node2
-# Let node2 continue after a pause
-sudo skep playground resume node2
-# Bring node2 back after a crash, a shutdown or a kill
-sudo skep playground start node2
-# Disconnect node2 from the other nodes
-sudo skep playground cut node2
-# Connect node2 again after a cut
-sudo skep playground heal node2
-# Send this shell's further commands to node2
-eval "$(sudo skep playground env node2)"
-# Find the processes of node2, for example to attach a debugger
-sudo skep playground pids node2
-# Show the network interfaces of node2
-sudo skep playground exec node2 ip -brief address
-# Reach the published port 8080 at 127.0.0.1:9000
-sudo skep playground forward 8080 9000
-# Get a link to open in this machine's browser
-sudo skep playground ui
 )text";
 
 }  // namespace

@@ -1,33 +1,22 @@
-// `skep plugin`: manages a daemon's drivers, and has tools for driver authors.
+// `skep plugin`: manages a daemon's drivers. The tools for their authors are in linux_tools.cpp.
 //
 // On a manager, `ls` and `logs` cover all nodes unless --node names one. The other commands here address one
 // daemon. features/plugins has those that change the whole cluster.
 // SPDX-License-Identifier: Apache-2.0
-#include <unistd.h>
-
 #include <algorithm>
 #include <array>
-#include <cerrno>
 #include <cstdio>
-#include <cstring>
-#include <filesystem>
 #include <map>
 #include <nlohmann/json.hpp>
 #include <set>
 #include <thread>
 
 #include "cli/commands/commands.hpp"
+#include "cli/commands/plugin_view.hpp"
+#include "cli/linux_tools.hpp"
 #include "cli/output/listing.hpp"
 #include "cli/output/terminal.hpp"
-#include "cli/plugin/console.hpp"
-#include "cli/plugin/daemon_view.hpp"
-#include "cli/plugin/file_report.hpp"
-#include "cli/plugin/project.hpp"
 #include "cli/values.hpp"
-#include "lib/conformance/kit.hpp"
-#include "lib/os_error.hpp"
-#include "sdk/os/files.hpp"
-#include "sdk/os/process.hpp"
 
 namespace skep::cli {
 namespace {
@@ -57,12 +46,6 @@ Status show(const PluginInspectOptions& options, const Json& document, const std
   return {};
 }
 
-Result<int> inspect_file(const PluginInspectOptions& options, const std::string& path) {
-  SKEP_TRY_ASSIGN(const PluginFileReport report, examine_plugin_file(path));
-  SKEP_TRY(show(options, to_json(report), to_text(report)));
-  return report.problems.empty() ? 0 : 1;
-}
-
 Result<int> inspect_running(const PluginInspectOptions& options, const std::string& name,
                             const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const Json plugin, daemon.get("/skep/v1/plugins/" + url_escape(name)));
@@ -81,163 +64,10 @@ void add_plugin_inspect(const Command& group, const Daemon& daemon) {
     if (options.json && options.format) {
       return fail(ErrorKind::invalid, "--json and --format exclude each other");
     }
-    return names_a_file(arguments[0]) ? inspect_file(options, arguments[0])
-                                      : inspect_running(options, arguments[0], daemon);
+    return names_a_file(arguments[0])
+               ? inspect_plugin_file(arguments[0], std::bind_front(&show, options))
+               : inspect_running(options, arguments[0], daemon);
   });
-}
-
-// --- new
-//
-// `skep plugin new`: creates a project that builds and passes the tests, and prints the next steps.
-
-Result<int> make(const std::optional<std::string>& language, const Strings& arguments) {
-  const NewPlugin wanted{
-      .kind = arguments[0], .language = language.value_or("cpp"), .name = arguments[1]};
-  SKEP_TRY(make_plugin_project(wanted, ".", plugin_template_files()));
-  const char* const name = wanted.name.c_str();
-  std::printf(
-      "Made %s, a %s driver in %s. Build it, test it, try it:\n\n"
-      "  cd %s\n"
-      "  cmake --workflow --preset driver\n"
-      "  skep plugin test build/%s.so\n",
-      name, wanted.kind.c_str(), wanted.language == "c" ? "C" : "C++", name, name);
-  return 0;
-}
-
-void add_plugin_new(const Command& group) {
-  const Command command = group.command(
-      "new", "Create a project for a new plugin, in a folder named after it", "KIND NAME");
-  auto& language = command.own<std::optional<std::string>>();
-  command.text("--lang", language, "string", "Language: 'c' or 'cpp' (default \"cpp\")");
-  command.run([&](const Strings& arguments) { return make(language, arguments); });
-}
-
-// --- run
-//
-// `skep plugin run`: calls a driver interactively, in this process or a separate one.
-
-struct PluginRunOptions {
-  std::optional<std::string> config;
-  std::optional<std::string> keep;
-  std::optional<std::string> host_program;
-  std::optional<int64_t> stream_for_ns;
-  std::optional<int64_t> deadline_ns;
-  bool in_process = false;
-  bool this_network = false;
-  bool watch = false;
-  bool debug = false;
-};
-
-// Accepts a literal JSON object or the path of a file that contains one.
-Result<std::string> config_text(const std::string& given) {
-  if (given.starts_with('{')) return given;
-  return or_error(ErrorKind::invalid, os::read_file(given));
-}
-
-Result<int> run(const PluginRunOptions& given, const Strings& arguments) {
-  ConsoleOptions options{.file = arguments[0],
-                         .keep = given.keep.value_or(""),
-                         .host_program = given.host_program.value_or(""),
-                         .in_process = given.in_process,
-                         .this_network = given.this_network,
-                         .watch = given.watch,
-                         .log_level = given.debug ? 0 : 1,
-                         .color = is_terminal(STDOUT_FILENO),
-                         .interactive = is_terminal(STDIN_FILENO)};
-  if (given.config) {
-    SKEP_TRY_ASSIGN(options.config, config_text(*given.config));
-  }
-  if (given.deadline_ns) options.deadline_ms = *given.deadline_ns / 1'000'000;
-  if (given.stream_for_ns) options.stream_for_ms = *given.stream_for_ns / 1'000'000;
-  // skep's `stdout` escapes control characters, so open a second stream that passes colour codes.
-  FILE* const unescaped = ::fdopen(STDOUT_FILENO, "w");
-  if (unescaped == nullptr)
-    return fail(ErrorKind::unavailable, "can't write to the standard output");
-  return run_console(options, STDIN_FILENO, unescaped);
-}
-
-void add_plugin_run(const Command& group) {
-  const Command command =
-      group.command("run", "Load a plugin and call it, from the keyboard or a script", "FILE");
-  PluginRunOptions& options = command.own<PluginRunOptions>();
-  command.text("--config", options.config, "string",
-               "Its configuration: a JSON object, or a file that holds one (default: its schema's "
-               "defaults)");
-  command.flag("--in-process", options.in_process,
-               "Load it into this process, for a debugger, instead of one of its own");
-  command.flag("--this-network", options.this_network,
-               "Let a network driver change the network of this machine (default: a network "
-               "namespace made for it)");
-  command.flag("--watch", options.watch, "Restart it whenever the file has changed");
-  command.flag("-D,--debug", options.debug, "Show its debug log lines");
-  command.text("--keep", options.keep, "string",
-               "Give it this folder for its data, and keep it (default: a scratch one)");
-  command.duration("--deadline", options.deadline_ns,
-                   "How long each call may take (default: the operation's own deadline)");
-  command.duration("--stream-for", options.stream_for_ns,
-                   "How long a script listens to a stream (default 1s)");
-  command.text("--host", options.host_program, "string",
-               "The skep-plugin-host to use (default: the one beside skep, or in PATH)");
-  command.run([&](const Strings& arguments) { return run(options, arguments); });
-}
-
-// --- test
-//
-// `skep plugin test`: executes skep-plugin-test, the conformance test kit for drivers.
-//
-// The kit is a separate program because it is slow to compile and only driver authors need it. Its
-// options are declared here again, for --help and the manual. It replaces this process, so a
-// debugger follows it, and its exit code is ours.
-
-constexpr const char* kKitProgram = "skep-plugin-test";
-
-struct PluginTestOptions {
-  std::map<std::string, std::optional<std::string>> texts;  // by the option's name
-  bool in_process = false;
-  bool list = false;
-};
-
-// Replaces this process with skep-plugin-test. Returns only if that fails.
-int start_kit(const PluginTestOptions& given, Strings arguments) {
-  arguments.insert(arguments.begin(), kKitProgram);
-  for (const auto& [name, value] : given.texts) {
-    if (value) arguments.push_back(name + "=" + *value);
-  }
-  if (given.in_process) arguments.emplace_back("--in-process");
-  if (given.list) arguments.emplace_back("--list");
-  const std::vector<char*> pointers = os::pointers_to(arguments);
-
-  std::error_code error;
-  const std::filesystem::path self = std::filesystem::read_symlink("/proc/self/exe", error);
-  errno = ENOENT;
-  if (!error) execv((self.parent_path() / kKitProgram).c_str(), pointers.data());
-  if (errno == ENOENT) execvp(kKitProgram, pointers.data());
-  if (errno == ENOENT) {
-    std::fprintf(stderr, "%s is neither beside skep nor in PATH; the SDK's archive has it\n",
-                 kKitProgram);
-  } else {
-    std::fprintf(stderr, "can't start %s: %s\n", kKitProgram, std::strerror(errno));
-  }
-  return conformance::kExitCannotRun;
-}
-
-void add_plugin_test(const Command& group) {
-  const Command command = group.command(
-      "test", "Run plugins through the conformance cases of their kinds", "FILE [FILE...]");
-  PluginTestOptions& options = command.own<PluginTestOptions>();
-  const auto text = [&](const char* name, const char* about) {
-    command.text(name, options.texts[name], "string", about);
-  };
-  text("--filter", "Only cases whose name matches, as \"volume.*\"");
-  command.flag("--in-process", options.in_process,
-               "Load the plugin into the process of the test instead of one of its own");
-  command.flag("--list", options.list, "Print the cases instead of running them");
-  text("--config", "The plugin's configuration, a JSON object (default: its schema's defaults)");
-  text("--profile", "A file with facts about the plugin: options to create with, cases to skip");
-  text("--junit", "Write a JUnit report to this file");
-  text("--scratch", "Folder to work in (default: a temporary one)");
-  text("--host", "The skep-plugin-host to use (default: the one beside skep, or in PATH)");
-  command.run([&](const Strings& files) -> Result<int> { return start_kit(options, files); });
 }
 
 // --- ls, logs, reload and log-level
@@ -417,9 +247,6 @@ void add_plugin_commands(Command group, const Daemon& daemon) {
   group
       .command("log-level", "Set a plugin's log level: debug, info, warning or error", "NAME LEVEL")
       .run([&](const Strings& arguments) { return set_log_level(arguments, daemon); });
-  add_plugin_new(group);
-  add_plugin_run(group);
-  add_plugin_test(group);
 }
 
 }  // namespace skep::cli

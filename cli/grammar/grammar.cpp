@@ -50,7 +50,7 @@ struct CommandRecord {
   Strings aliases;
   bool is_group = false;
   bool hidden = false;
-  Strings left_to_docker;  // subcommands that only the docker client has
+  std::map<std::string, std::string> left_out;  // what to say of each such subcommand
   Positionals takes;
   Strings given;  // positional arguments as parsed
   Action action;
@@ -313,15 +313,8 @@ int report_unknown_option(const CommandRecord& command, const std::string& argum
 }
 
 int report_unknown_command(const CommandRecord& group, const std::string& argument) {
-  if (std::ranges::count(group.left_to_docker, argument) != 0) {
-    std::fprintf(
-        stderr, "skep has no such command: use `docker%s %s`, with the same context or DOCKER_HOST",
-        group.path.substr(std::min(group.path.find(' '), group.path.size())).c_str(),
-        argument.c_str());
-    if (argument == "load" || argument == "compose")
-      std::fprintf(stderr, "; for the whole cluster, use `skep %s`",
-                   argument == "load" ? "image push --input FILE NAME" : "stack deploy");
-    std::fputs("\n", stderr);
+  if (const auto reason = group.left_out.find(argument); reason != group.left_out.end()) {
+    std::fprintf(stderr, "%s\n", reason->second.c_str());
     return kExitFailure;
   }
   std::string sentence = "skep: unknown command: " + group.path + " " + argument;
@@ -585,8 +578,21 @@ void Command::hide() const {
   record_->hidden = true;
 }
 
+void Command::leave_out(std::string_view names, const std::string& reason) const {
+  for (const std::string& name : model::split(names, ' ')) record_->left_out[name] = reason;
+}
+
 void Command::leave_to_docker(std::string_view names) const {
-  record_->left_to_docker = CLI::detail::split(std::string(names), ' ');
+  const std::string group =
+      record_->path.substr(std::min(record_->path.find(' '), record_->path.size()));
+  for (const std::string& name : model::split(names, ' ')) {
+    std::string reason = "skep has no such command: use `docker" + group + " " + name +
+                         "`, with the same context or DOCKER_HOST";
+    if (name == "load")
+      reason += "; for the whole cluster, use `skep image push --input FILE NAME`";
+    if (name == "compose") reason += "; for the whole cluster, use `skep stack deploy`";
+    leave_out(name, reason);
+  }
 }
 
 Strings Command::options_given() const {

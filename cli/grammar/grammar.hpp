@@ -85,6 +85,8 @@ class Command {
   // Names the subcommands of this group that docker has and skep doesn't, separated by spaces.
   // Running such a subcommand prints one line that refers the user to docker.
   void leave_to_docker(std::string_view names) const;
+  // The same for subcommands that this program lacks for another `reason`, which is the whole line.
+  void leave_out(std::string_view names, const std::string& reason) const;
 
   void run(Action action) const;
 

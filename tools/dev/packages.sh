@@ -262,6 +262,13 @@ fetch_peer() {
     echo "dev: can't fetch $2; the test that needs it is skipped" >&2
 }
 
+# A compiler that has the headers of macOS. Unlike the other peers, it needs its dependencies.
+fetch_zig() {
+  [[ ! -x out/zig/bin/zig ]] && type -P micromamba >/dev/null || return 0
+  micromamba create -qy --override-channels -c conda-forge -p "$PWD/out/zig" zig=0.15 >&2 ||
+    echo "dev: can't fetch zig; the test that needs it is skipped" >&2
+}
+
 # For tests/support/with_crun.sh. Debian 12's crun is too old, so this unpacks Debian 13's with its libraries. If crun were
 # installed instead, no test would use runc.
 fetch_crun() {

@@ -117,11 +117,13 @@ release_tests() {
   build "${programs[@]}" skep-plugin-test skep_release_programs
   fetch_docker_client
   prepare_machines debian12 debian13 packaged
+  fetch_zig
   begin_tests
   when_idle build_with_other_compilers >out/variants.log 2>&1 &
   as_root=as_root run_ctest release out/build -L release -j 2
   wait
   test_with_gcc
+  test_client
   test_on_arm64
   test_on_other_debian
 }

@@ -1,4 +1,4 @@
-# The additional builds, each in its own folder under out/: with sanitizers, with g++, and on the other Debian.
+# The additional builds, each in its own folder under out/: with sanitizers, with g++, of the client alone, and on the other Debian.
 # SPDX-License-Identifier: Apache-2.0
 
 everything=(all tests/bench/all skep_endurance_programs)  # the targets that the other Debian builds
@@ -12,6 +12,7 @@ build_both_sanitized() {
 build_with_other_compilers() {
   on_other_debian ./dev build "${everything[@]}"
   build_with_gcc
+  build_client
 }
 
 # when_idle COMMAND...: runs a background job on the processor time that the tests leave over. The kernel shares
@@ -95,6 +96,21 @@ test_with_gcc() {
   local outcome=passed
   build_with_gcc || outcome=failed
   python3 tools/count_tests.py --write "$results/gcc.xml" "core and sdk build with g++ 12" "$outcome"
+}
+
+build_client() {
+  cmake --preset client --log-level=WARNING -DSKEP_UNITS=ON -DSKEP_OPTIMIZE=OFF && cmake --build --preset client
+}
+
+# Builds the client alone and tries it. Then compiles it for macOS, whose libraries we lack, so it can't be linked.
+test_client() {
+  say "building the client alone in out/client, and compiling it for macOS"
+  local outcome=passed
+  build_client && tests/integration/client_alone.sh out/client/bin/skep || outcome=failed
+  python3 tools/count_tests.py --write "$results/client.xml" "the client builds alone" "$outcome"
+  outcome='this needs zig, which ./dev fetches with micromamba'
+  [[ ! -x out/zig/bin/zig ]] || { tools/compile_for_macos.py out/zig/bin/zig out/client && outcome=passed || outcome=failed; }
+  python3 tools/count_tests.py --write "$results/macos.xml" "the client compiles for macOS" "$outcome"
 }
 
 on_other_debian() { as_root tools/debian_root.sh "$other_debian" env SKEP_UNITS=ON SKEP_OPTIMIZE=OFF SKEP_PAGE=OFF "$@"; }

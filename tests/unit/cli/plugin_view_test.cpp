@@ -3,7 +3,7 @@
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>
 
-#include "cli/plugin/daemon_view.hpp"
+#include "cli/commands/plugin_view.hpp"
 
 using Catch::Contains;
 using skep::cli::Json;

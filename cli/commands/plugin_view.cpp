@@ -1,6 +1,6 @@
 // Formats a daemon's plugins for `skep plugin ls` and `inspect`.
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/plugin/daemon_view.hpp"
+#include "cli/commands/plugin_view.hpp"
 
 #include <fmt/format.h>
 
