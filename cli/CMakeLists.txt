@@ -55,12 +55,12 @@ skep_library(skep_cli_machine
     machine/facts.cpp machine/known_machines.cpp machine/machine.cpp machine/plan.cpp machine/remove.cpp machine/rolling.cpp machine/safety.cpp
   LINK skep_cli_commands PRIVATE_LINK nlohmann_json::nlohmann_json LibArchive::LibArchive Threads::Threads)
 # The scripts that it runs become constants.
-set(script_names Check Install Probe Survey)
-set(script_files ../packaging/check machine/install.sh machine/probe.sh machine/survey.sh)
+set(script_names Check Download Install Probe Survey)
+set(script_files ../packaging/check ../packaging/install.sh machine/install.sh machine/probe.sh machine/survey.sh)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${script_files})
 foreach(name path IN ZIP_LISTS script_names script_files)
   file(READ ${path} script)
-  string(APPEND machine_scripts "constexpr char k${name}Script[] = R\"script(${script})script\";\n")
+  string(APPEND machine_scripts "inline constexpr char k${name}Script[] = R\"script(${script})script\";\n")
 endforeach()
 file(CONFIGURE OUTPUT embedded/machine_scripts.inc CONTENT "@machine_scripts@" @ONLY)
 target_include_directories(skep_cli_machine PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/embedded)

@@ -42,8 +42,8 @@ Result<bool> is_in_cluster(const Daemon& daemon, const Context& context) {
 // steps are in run().
 class Addition {
  public:
-  Addition(const Options& options, Machines machines, Archives archives)
-      : options_(options), machines_(std::move(machines)), archives_(std::move(archives)) {
+  Addition(const Options& options, Machines machines, Archives& archives)
+      : options_(options), machines_(std::move(machines)), archives_(archives) {
     for (const Machine& machine : machines_) daemons_.push_back({.host = machine.target().url()});
   }
 
@@ -117,8 +117,7 @@ class Addition {
           "print only in interactive shells");
     }
     SKEP_TRY(machine.check());
-    if (needs_archive(machine.facts()))
-      SKEP_TRY(archive_for(archives_, machine.facts().architecture));
+    if (needs_archive(machine.facts())) SKEP_TRY(archives_.obtain(machine.facts().architecture));
     return {};
   }
 
@@ -190,7 +189,7 @@ class Addition {
 
   Status install(Machine& machine) const {
     if (needs_archive(machine.facts())) {
-      SKEP_TRY_ASSIGN(const Archive archive, archive_for(archives_, machine.facts().architecture));
+      SKEP_TRY_ASSIGN(const Archive archive, archives_.obtain(machine.facts().architecture));
       if (archive.build != machine.facts().build) SKEP_TRY(machine.install(archive));
     }
     return admit_user(machine);
@@ -319,7 +318,7 @@ class Addition {
 
   const Options& options_;
   Machines machines_;
-  const Archives archives_;
+  Archives& archives_;
   std::vector<Daemon> daemons_;    // each machine's own
   std::optional<Daemon> manager_;  // none until the cluster exists
   std::string context_;
@@ -340,8 +339,9 @@ Status add_machines(const Daemon& selected, const Options& options, const String
     SKEP_TRY_ASSIGN(const SshTarget target, SshTarget::parse(text));
     machines.emplace_back(target.str(), target, options.timeout);
   }
-  SKEP_TRY_ASSIGN(Archives archives, read_archives(options.archives));
-  return Addition(options, std::move(machines), std::move(archives)).run(selected);
+  Archives archives;
+  SKEP_TRY(archives.read(options.archives));
+  return Addition(options, std::move(machines), archives).run(selected);
 }
 
 }  // namespace skep::cli::machine

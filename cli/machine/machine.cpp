@@ -14,6 +14,7 @@
 #include <thread>
 
 #include "cli/clock.hpp"
+#include "cli/machine/scripts.hpp"
 #include "cli/output/terminal.hpp"
 #include "cli/values.hpp"
 #include "core/base/base64.hpp"
@@ -25,9 +26,6 @@ namespace skep::cli::machine {
 namespace {
 
 using Steady = std::chrono::steady_clock;
-
-// Defines kCheckScript, kInstallScript, kProbeScript and kSurveyScript.
-#include "machine_scripts.inc"
 
 constexpr std::string_view kMarker = "--- skep machine ---\n";
 // The start of every remote script. It ignores SIGHUP and SIGPIPE so that the script keeps running

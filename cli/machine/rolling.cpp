@@ -245,11 +245,17 @@ Status reboot(Machine& machine) {
 }  // namespace
 
 Status upgrade_machines(const Daemon& selected, const Options& options, const Strings& names) {
-  SKEP_TRY_ASSIGN(const Archives archives, read_archives(options.archives));
+  Archives archives;
+  SKEP_TRY(archives.read(options.archives));
   ClusterLock lock(selected);
   SKEP_TRY_ASSIGN(const Nodes nodes, lock_and_select(lock, "upgrade", selected, names));
   SKEP_TRY_ASSIGN(const Json swarm, selected.get("/swarm"));
-  for (const Archive& archive : archives) SKEP_TRY(check_downgrade(archive, swarm, nodes, options));
+  const auto check_archives = [&]() -> Status {
+    for (const Archive& archive : archives.all())
+      SKEP_TRY(check_downgrade(archive, swarm, nodes, options));
+    return {};
+  };
+  SKEP_TRY(check_archives());
   Restart upgrade{.may_pause_cluster = true,  // for a few seconds, and no container stops
                   .advice =
                       "The upgrade has stopped. Run it again to go on, or go back with `skep "
@@ -260,12 +266,13 @@ Status upgrade_machines(const Daemon& selected, const Options& options, const St
                   "it has skep's .deb: upgrade it with apt and name only other nodes, or switch it "
                   "to the archive");
     SKEP_TRY(machine.check());
-    SKEP_TRY_ASSIGN(const Archive archive, archive_for(archives, machine.facts().architecture));
+    SKEP_TRY_ASSIGN(const Archive archive, archives.obtain(machine.facts().architecture));
     if (archive.build != machine.facts().build) return true;
     machine.report("already runs " + archive.path);
     return false;
   };
   upgrade.prepare = [&]() -> Status {
+    SKEP_TRY(check_archives());  // again, for those that were downloaded
     const std::string path = options.snapshot.value_or(snapshot_name());
     if (flag_at(swarm, "/Spec/Orchestration/HoldFeatureLevel") && access(path.c_str(), F_OK) == 0) {
       say("This upgrade has begun earlier, so " + path + " stays as it is.");
@@ -275,7 +282,7 @@ Status upgrade_machines(const Daemon& selected, const Options& options, const St
     return hold_feature_level(lock, /*holds=*/true);
   };
   upgrade.run = [&](Machine& machine) -> Status {
-    SKEP_TRY_ASSIGN(const Archive archive, archive_for(archives, machine.facts().architecture));
+    SKEP_TRY_ASSIGN(const Archive archive, archives.obtain(machine.facts().architecture));
     return machine.install(archive);
   };
   SKEP_TRY(Rolling(selected, lock, options, upgrade).run(nodes));
@@ -284,7 +291,7 @@ Status upgrade_machines(const Daemon& selected, const Options& options, const St
     return {};
   }
   SKEP_TRY(hold_feature_level(lock, /*holds=*/false));
-  say("All nodes run skep " + archives.front().version + ".");
+  say("All nodes run skep " + archives.all().front().version + ".");
   return {};
 }
 

@@ -32,7 +32,7 @@ echo 'rm -r /opt/skep /usr/local/bin/*' | install /dev/stdin /opt/skep/uninstall
 
 def skep(command, *arguments, **options):
     return run(*FROM_OUTSIDE, "env", "-i", "-C", HOME, f"HOME={HOME}", f"PATH={HOME}/bin:{os.environ['PATH']}",
-               SKEP, *command.split(), *arguments, timeout_s=300, **options)
+               f"SKEP_RELEASES=file://{HOME}/releases", "skep", *command.split(), *arguments, timeout_s=300, **options)
 
 
 def archive(build):
@@ -43,6 +43,14 @@ def archive(build):
     return f"--archive={build}.tar.gz"
 
 
+def publish(build):
+    """Makes the archive that of a release, which the command has to download."""
+    archive(build)
+    run("sh", "-ec", f"""mkdir -p releases/download/v$0; cd releases/download/v$0
+        mv {HOME}/{build}.tar.gz skep-$0-linux-$1.tar.gz; sha256sum *.gz >SHA256SUMS""",
+        node1.get("/version")["Version"], node1.get("/version")["Arch"], cwd=HOME)
+
+
 def installed(node):
     """The build, or "" if there is none."""
     return run("sed", "-n", "s/^build=//p", node.folder / "opt/skep/release", check=False)
@@ -51,6 +59,7 @@ def installed(node):
 @pytest.fixture(scope="module", autouse=True)
 def logins():
     (HOME / "bin").mkdir(parents=True)
+    shutil.copy(SKEP, HOME / "bin")  # in its own place it would find the archives of out/package
     run("ssh-keygen", "-qt", "ed25519", "-N", "", "-f", HOME / "key")
     (HOME / "known").write_text(f"* {(HOME / 'key.pub').read_text()}")
     (HOME / "passwd").write_text("root:*:0:0::/:/bin/sh\nsshd:*:99:99::/:/bin/false\n")
@@ -64,7 +73,8 @@ def logins():
 
 
 def test_machines_are_added_upgraded_and_removed():
-    assert skep("machine add", archive("old"), node1.address, node2.address) == Matching("Nodes: 2, managers: 1")
+    publish("old")
+    assert skep("machine add", node1.address, node2.address) == Matching("Nodes: 2, managers: 1")
     assert skep("node ls --format {{.Hostname}}:{{.Status}}").split() == [f"{node1}:Ready", f"{node2}:Ready"]
     assert (installed(node1), installed(node2)) == ("old", "old")
 
