@@ -47,7 +47,8 @@ building at the same path on every machine: bubblewrap"
   for archive in "$work"/out/package/skep-[0-9]*.tar.gz; do
     tar -xOf "$archive" skep/versions.tsv >"${archive%.tar.gz}.versions.tsv"
   done
-  (cd "$work/out/package" && sha256sum -- *.deb *.tar.gz *.tsv >SHA256SUMS)
+  cp packaging/install.sh "$work/out/package"
+  (cd "$work/out/package" && sha256sum -- *.deb *.sh *.tar.gz *.tsv >SHA256SUMS)
   mv "$work/out/package" out/release
   rm -rf "$work"
   say "the release is in out/release"
