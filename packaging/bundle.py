@@ -90,8 +90,8 @@ def add_programs(tree, sysroot, release):
     """Copies the programs whose row has that release. Returns the Package of each added file."""
     rows = [line.split() for line in (HERE / "archive/programs").read_text().splitlines() if not line.startswith("#")]
     added = {}
-    for package, _, path, *_ in (row for row in rows if row[1] == release):
-        file = tree / "lib/skep/bundled" / path.partition("/")[2]
+    for package, _, path, use, *_ in (row for row in rows if row[1] == release):
+        file = tree / "lib/skep" / ("playground" if use == "playground" else "bundled") / path.partition("/")[2]
         copy(sysroot.usr / path, file)
         added[file] = sysroot.packages[package]
     return added

@@ -64,9 +64,10 @@ Status check(const Settings& settings) {
       dir.ends_with('/')) {
     return fail(ErrorKind::invalid, "--dir must be an absolute path in its shortest form: " + dir);
   }
-  if (dir == "/run" || dir.starts_with("/run/") || dir.starts_with("/var/run/") ||
-      dir.starts_with("/proc/")) {
-    return fail(ErrorKind::invalid, "--dir can't be under /run: each node has a /run of its own");
+  for (const std::string own : {"/opt", "/proc", "/run", "/var/run"}) {
+    if ((dir + "/").starts_with(own + "/"))
+      return fail(ErrorKind::invalid,
+                  "--dir can't be under " + own + ": each node has a " + own + " of its own");
   }
   if (dir.find_first_of("\"\\\n ") != std::string::npos) {
     return fail(ErrorKind::invalid, "--dir can't hold quotes, backslashes or blanks: " + dir);

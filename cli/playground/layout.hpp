@@ -64,6 +64,10 @@ struct Layout {
   std::filesystem::path state_file() const { return settings.dir / "playground.json"; }
   std::filesystem::path bin_dir() const { return settings.dir / "bin"; }
   std::filesystem::path library_dir() const { return settings.dir / "lib"; }
+  // These two exist only if the playground was made from an archive. They have its programs for nodes, such as
+  // containerd, and those for the playground itself.
+  std::filesystem::path bundled_dir() const { return settings.dir / "programs"; }
+  std::filesystem::path tools_dir() const { return library_dir() / "skep/playground"; }
   std::filesystem::path plugin_dir() const { return settings.dir / "plugins"; }
   std::filesystem::path registry_dir() const { return settings.dir / "registry"; }
   std::filesystem::path registry_config() const { return registry_dir() / "config.yml"; }
@@ -75,7 +79,7 @@ struct Layout {
   std::string registry_address() const { return gateway() + ":" + std::to_string(kRegistryPort); }
 };
 
-// Rejects unusable settings: a relative folder, a folder under /run (each node has its own /run), a
+// Rejects unusable settings: a relative folder, one under /run or /opt (each node has its own), a
 // folder whose socket paths would exceed 107 bytes, a bad address or prefix, too many nodes.
 Status check(const Settings& settings);
 

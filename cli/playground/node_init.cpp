@@ -71,6 +71,19 @@ Status bind_file(const fs::path& source, const fs::path& target) {
   return {};
 }
 
+// Lets the node use the programs of the archive that the playground was made from, if it was. They and the drivers
+// look for their libraries where the installer would put them.
+Status use_bundled_programs(const Layout& layout) {
+  std::error_code error;
+  if (!fs::exists(layout.bundled_dir(), error)) return {};
+  SKEP_TRY(mount_over("tmpfs", "/opt", "mode=0755"));
+  SKEP_TRY(make_folders("/opt/skep"));
+  if (symlink(layout.library_dir().c_str(), "/opt/skep/lib") != 0)
+    return fail_errno("/opt/skep/lib");
+  setenv("PATH", (layout.bundled_dir().string() + ":" + std::getenv("PATH")).c_str(), 1);
+  return {};
+}
+
 Status boot(const Layout& layout, const Node& node) {
   if (mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr) != 0) {
     return fail_errno("making mounts private");
@@ -87,6 +100,7 @@ Status boot(const Layout& layout, const Node& node) {
   SKEP_TRY(mount_over("proc", "/proc", ""));
   SKEP_TRY(mount_over("tmpfs", "/run", "mode=0755"));
   SKEP_TRY(mount_over("tmpfs", node.run_dir(), "mode=0755"));
+  SKEP_TRY(use_bundled_programs(layout));
   // Make all mounts shared, as systemd does, because a container's bind mount with a propagation
   // option such as rshared requires that. Nothing propagates to the host, because the mounts were
   // first made private above.
@@ -157,8 +171,7 @@ std::string Init::start(const std::string& program) {
   os::Result<os::Child> child =
       os::spawn({.arguments = commands_[program], .output = output, .errors = output});
   if (!child) return "error " + child.error().message();
-  children_[program] = child->pid();
-  child->release();  // reap() waits for the child, and for the node's orphans too
+  children_[program] = child->release();  // reap() waits for it, and for the node's orphans too
   return "ok";
 }
 

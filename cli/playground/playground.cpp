@@ -189,6 +189,38 @@ Status install(const fs::path& source, const fs::path& target) {
               "installing " + source.string() + " as " + target.string() + ": " + error.message());
 }
 
+// Copies the libraries and the other programs that an archive brings in its folder `lib`.
+Status install_bundled(const Layout& layout, const fs::path& lib) {
+  const std::pair<fs::path, fs::path> folders[] = {
+      {".", layout.library_dir()},
+      {"trixie", layout.library_dir() / "trixie"},
+      {"skep/bundled", layout.bundled_dir()},
+      {"skep/bundled/cni", layout.bundled_dir() / "cni"},
+      {"skep/playground", layout.tools_dir()}};
+  for (const auto& [source, target] : folders) {
+    std::error_code missing;  // the SDK's archive has only the first
+    for (const fs::directory_entry& entry : fs::directory_iterator(lib / source, missing)) {
+      if (!entry.is_regular_file(missing)) continue;
+      SKEP_TRY(make_folders(target));
+      SKEP_TRY(install(entry.path(), target / entry.path().filename()));
+    }
+  }
+  return {};
+}
+
+// Fails if a program is neither on the machine nor in the archive that we belong to.
+Status check_programs() {
+  std::error_code error;
+  const bool is_archive = fs::exists(
+      fs::read_symlink("/proc/self/exe", error).parent_path() / "../lib/skep/playground", error);
+  if (is_archive)
+    return require_tools({.option = "the playground", .packages = "iproute2", .programs = {"ip"}});
+  return require_tools(
+      {.option = "the playground",
+       .packages = "busybox-static, containerd, docker-registry, iproute2 and runc",
+       .programs = {"busybox", "containerd", "docker-registry", "ip", "runc"}});
+}
+
 // Copies skep, skepd and the plugins (../lib/skep/plugins, or ../plugins in a build folder), all
 // relative to the running program, into the playground's folder. A missing skepd is an error if
 // `with_skepd` is set.
@@ -202,14 +234,9 @@ Status install_programs(const Layout& layout, bool with_skepd) {
   SKEP_TRY(make_folders(layout.bin_dir()));
   SKEP_TRY(make_folders(layout.plugin_dir()));
   SKEP_TRY(install(self, layout.bin_dir() / "skep"));
-  // The programs of an archive find their libraries relative to themselves. Only an archive has this list.
-  if (fs::exists(beside / "../versions.tsv", error)) {
-    SKEP_TRY(make_folders(layout.library_dir()));
-    for (const fs::directory_entry& entry : fs::directory_iterator(beside / "../lib", error)) {
-      if (entry.is_regular_file(error))
-        SKEP_TRY(install(entry.path(), layout.library_dir() / entry.path().filename()));
-    }
-  }
+  // Only an archive has this list.
+  if (fs::exists(beside / "../versions.tsv", error))
+    SKEP_TRY(install_bundled(layout, beside.parent_path() / "lib"));
   if (!with_skepd) return {};
   if (!fs::exists(beside / "skepd", error)) {
     return fail(ErrorKind::not_found, "there is no skepd beside " + self.string() +
@@ -312,6 +339,7 @@ Status remove_known_files(const Layout& layout) {
   for (const Node& node : layout.nodes()) fs::remove_all(node.dir, error);
   fs::remove_all(layout.bin_dir(), error);
   fs::remove_all(layout.library_dir(), error);
+  fs::remove_all(layout.bundled_dir(), error);
   fs::remove_all(layout.plugin_dir(), error);
   fs::remove_all(layout.registry_dir(), error);
   fs::remove_all(layout.store_dir(), error);
@@ -350,6 +378,7 @@ Status up(const Settings& settings, const UpOptions& options) {
   Lock lock;
   SKEP_TRY(lock.take());
   const Layout layout{settings};
+  SKEP_TRY(check_programs());
   if (settings.shared_volumes) SKEP_TRY(check_shared_volumes());
   if (settings.ceph) SKEP_TRY(check_ceph());
   umask(umask(0) | S_IWGRP | S_IWOTH);  // the content must not be writable by others either

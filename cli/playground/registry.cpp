@@ -291,6 +291,13 @@ namespace fs = std::filesystem;
 constexpr milliseconds kAnswerLimit{20'000};
 constexpr milliseconds kRequestLimit{20'000};
 
+// The archive's copy of a program, or else the machine's at `usual`.
+fs::path tool(const Layout& layout, const fs::path& usual) {
+  const fs::path bundled = layout.tools_dir() / usual.filename();
+  std::error_code error;
+  return fs::exists(bundled, error) ? bundled : usual;
+}
+
 std::vector<std::string> registry_arguments(const Layout& layout) {
   return {"serve", layout.registry_config().string()};
 }
@@ -375,7 +382,7 @@ Status start_registry(const Layout& layout) {
     SKEP_TRY(write_file(layout.registry_config(), registry_config(layout)));
     DetachedOptions options{
         .arguments = registry_arguments(layout), .log = log, .netns = kNetworkNamespace};
-    options.arguments.insert(options.arguments.begin(), "/usr/bin/docker-registry");
+    options.arguments.insert(options.arguments.begin(), tool(layout, "/usr/bin/docker-registry"));
     SKEP_TRY(spawn_detached(options));
   }
   SKEP_TRY_ASSIGN(const EngineClient client, client_of(layout));
@@ -395,7 +402,7 @@ Status start_registry(const Layout& layout) {
 }  // namespace
 
 Result<std::string> fill_registry(const Layout& layout) {
-  SKEP_TRY_ASSIGN(const std::vector<Image> images, build_images("/bin/busybox"));
+  SKEP_TRY_ASSIGN(const std::vector<Image> images, build_images(tool(layout, "/bin/busybox")));
   SKEP_TRY(start_registry(layout));
   SKEP_TRY_ASSIGN(const EngineClient client, client_of(layout));
   std::string names;

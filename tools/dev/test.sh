@@ -117,6 +117,7 @@ release_tests() {
   build "${programs[@]}" skep-plugin-test skep_release_programs
   fetch_docker_client
   prepare_machines debian12 debian13 packaged
+  tools/sysroot.sh own amd64 out/bare bash coreutils curl dash findutils grep gzip iproute2 libstdc++6 mount sed tar
   fetch_zig
   begin_tests
   when_idle build_with_other_compilers >out/variants.log 2>&1 &
