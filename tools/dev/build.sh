@@ -45,6 +45,8 @@ build() {
     echo "dev: can't make the image of the proxy, so the label skep.https won't work; see out/proxy-image.log" >&2
 }
 
+# Each line of a build begins with its progress and its seconds so far, as in [ 42% 310.512 s].
+export NINJA_STATUS=${NINJA_STATUS:-'[%p %e s] '}
 compile() { cmake --build out/build --parallel "$(nproc)" ${1:+--target "$@"}; }
 
 # Debian's npm brings over 300 packages, so it is installed while the compiler runs. The page then costs one more link.

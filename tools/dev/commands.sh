@@ -1,10 +1,22 @@
 # The smaller commands of ./dev: the demo, benchmarks, simulators, fuzzers and the SDK.
 # SPDX-License-Identifier: Apache-2.0
 
+# A first build for the demo takes about this many minutes on one core: of a fast machine, and of a slow one.
+demo_core_minutes=(10 30)
+
+announce_first_build() {
+  local cores
+  cores=$(nproc)
+  # Beyond about eight cores, the largest files set the time.
+  local useful=$((cores < 8 ? cores : 8))
+  say "the demo first compiles skep, which takes $((demo_core_minutes[0] / useful)) to $((demo_core_minutes[1] / useful + 1)) minutes on this machine's $cores cores"
+}
+
 demo() {
   case ${1:-} in
     "")
       skip_optimiser
+      [[ -x out/bin/skepd ]] || announce_first_build
       later_packages=$run_packages SKEP_PAGE=ON build_programs
       fetch_docker_client
       as_root tools/demo.sh
