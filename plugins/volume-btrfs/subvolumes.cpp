@@ -20,7 +20,8 @@ namespace {
 
 btrfs_ioctl_get_subvol_info_args info_of(const fs::path& path) {
   btrfs_ioctl_get_subvol_info_args info{};
-  check(ioctl(open_folder(path).get(), BTRFS_IOC_GET_SUBVOL_INFO, &info) == 0, "inspect", path);
+  // Linux 6.1 returns 1 on success.
+  check(ioctl(open_folder(path).get(), BTRFS_IOC_GET_SUBVOL_INFO, &info) >= 0, "inspect", path);
   return info;
 }
 
