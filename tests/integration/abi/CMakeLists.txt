@@ -57,8 +57,9 @@ function(next_sources_of target result)
   set(${result} ${all} PARENT_SCOPE)
 endfunction()
 next_sources_of(skep_plugin_host_lib library_sources)
+next_sources_of(skep_plugin_note note_sources)
 skep_library(skep_next_host_lib
-  SOURCES ${library_sources}
+  SOURCES ${library_sources} ${note_sources}
   LINK skep_os skep_model Boost::headers Threads::Threads
   PRIVATE_LINK OpenSSL::Crypto fmt::fmt ${CMAKE_DL_LIBS})
 target_include_directories(skep_next_host_lib BEFORE PUBLIC ${next}/include)

@@ -319,6 +319,9 @@ const void* Volumes::get_interface(void*, const char* id) {
                                        nullptr,
                                        nullptr,
                                        nullptr,
+                                       nullptr,
+                                       nullptr,
+                                       nullptr,
                                        nullptr};
   if (std::strcmp(id, SKEP_BASE_1) == 0) return &base;
   if (std::strcmp(id, SKEP_VOLUME_1) == 0) return &volume;
