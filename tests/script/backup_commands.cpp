@@ -4,7 +4,10 @@
 //   nodes N                           must come first
 //   deploy NAME KEY=VALUE...          creates or replaces a service, which is its own stack. Keys: a
 //                                     kind of mount with the volume's name, replicas (or `global`),
-//                                     constraint, restart, and any label that begins with "skep."
+//                                     constraint, restart, and any label that begins with "skep.".
+//                                     `stack` names its owner, which also owns a later `config`
+//   key STACK                         adds a user who may deploy that stack
+//   rm-config NAME                    removes a config
 //   scale NAME N | remove NAME        as an administrator would
 //   fail NAME                         its tasks fail
 //   drain N | activate N | lose N     changes a node; also `regain N`, `destroy N`, `rename N NAME`
@@ -29,6 +32,8 @@
 #include <fmt/core.h>
 
 #include "core/base/text.hpp"
+#include "core/requests/file_requests.hpp"
+#include "core/requests/user_requests.hpp"
 #include "core/status/status.hpp"
 #include "core/store/volume_records.hpp"
 #include "features/backup/rules/state.hpp"
@@ -94,6 +99,17 @@ class BackupScript {
     const auto place = [&] { return sim::Place{world().node(index(2)), words[1]}; };
     const auto service = [&] { return view().service_by_name(words.at(1))->id; };
     if (verb == "deploy") return deploy(words);
+    if (verb == "key") {
+      const requests::NewUser user{
+          {.name = "ci", .role = model::Role::deploy, .scope = {{words.at(1)}}}, "root", "key"};
+      return world().ask(requests::add_user, user);
+    }
+    if (verb == "rm-config") {
+      return world().ask([&](store::Draft& draft) {
+        draft.erase(draft.by_name<model::Config>(words.at(1))->id);
+        return Status();
+      });
+    }
     if (verb == "scale") return world().scale(service(), index(2) + 1);
     if (verb == "remove") return world().remove(service());
     if (verb == "drain") return world().set_availability(index(1), model::NodeAvailability::drain);
@@ -150,11 +166,25 @@ class BackupScript {
                                   : value};
       } else if (key == "restart") {
         spec.task.restart.emplace().condition = model::RestartCondition::none;
+      } else if (key == "stack") {
+        spec.owner = spec.labels[model::kStackLabel] = value;
+      } else if (key == "config") {
+        const model::FileSpec file{.name = value, .data = spec.owner, .owner = spec.owner};
+        SKEP_TRY(world().ask([&](store::Draft& draft) {
+          return requests::create_file<model::Config>(draft, file, world().ids()).map([](auto) {});
+        }));
+        spec.task.container.configs.push_back(
+            {view().by_name<model::Config>(value)->id.str(), value, "/" + value});
       } else if (key.starts_with("skep.")) {
         spec.labels[key] = value;
       } else {
         spec.task.container.mounts.push_back(sim::mount_of_kind(key, value));
       }
+    }
+    for (model::Mount& mount : spec.task.container.mounts) {
+      if (spec.owner.empty()) break;
+      if (!mount.volume) mount.volume.emplace();
+      mount.volume->labels[model::kStackLabel] = spec.owner;
     }
     if (const auto old = view().service_by_name(spec.name)) return world().update(old->id, spec);
     return world().add_service(spec).map([](auto) {});

@@ -12,6 +12,7 @@
 #include "core/requests/network_requests.hpp"
 #include "core/requests/node_claims.hpp"
 #include "core/requests/stack_requests.hpp"
+#include "core/requests/stack_rights.hpp"
 #include "core/rules/constraint.hpp"
 #include "core/rules/files.hpp"
 #include "core/rules/image_reference.hpp"
@@ -114,6 +115,31 @@ bool RestoreObjects::fits(const model::Node& node, const model::ServiceSpec& spe
   const auto changed = plan_.nodes.find(node.id);
   return model::satisfies_constraints(changed == plan_.nodes.end() ? node : changed->second,
                                       spec.task);
+}
+
+Status RestoreObjects::check_owner(const std::string& what, const std::string& saved,
+                                   const std::string& present) const {
+  if (saved == present) return {};
+  // An object without an owner is protected too, so it needs a claimant that is no stack's name.
+  return requests::refuse_squatted(restore_.view, what, present, saved.empty() ? what : saved);
+}
+
+Status RestoreObjects::check_owners(const model::ServiceSpec& spec) const {
+  Status status;
+  const auto check = [&]<class Object>(std::string_view noun, const store::Row<Object>& saved) {
+    const store::Row<Object> present =
+        saved ? restore_.view.by_name<Object>(saved->spec.name) : nullptr;
+    if (status && present)
+      status = check_owner(fmt::format("{} {}", noun, saved->spec.name), saved->spec.owner,
+                           present->spec.owner);
+  };
+  for (const model::NetworkAttachment& attachment : spec.task.networks)
+    check("network", restore_.saved.network(model::network_of(attachment)));
+  for (const model::FileReference& reference : spec.task.container.configs)
+    check("config", restore_.saved.by_name<model::Config>(reference.name));
+  for (const model::FileReference& reference : spec.task.container.secrets)
+    check("secret", restore_.saved.by_name<model::Secret>(reference.name));
+  return status;
 }
 
 void RestoreObjects::add_service(model::ServiceSpec spec) {

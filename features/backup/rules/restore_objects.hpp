@@ -23,6 +23,12 @@ class RestoreObjects {
   model::ServiceSpec spec_for(const model::Service& service);
   // Whether `node`, with the labels that the plan gives it, meets the constraints of `spec`.
   bool fits(const model::Node& node, const model::ServiceSpec& spec) const;
+  // Fails if `what`, such as "volume data", had the owner `saved` in the backup, and its name is now that of an object of
+  // the stack `present`, which a user for some stacks can change. That user must neither get the data nor supply it.
+  Status check_owner(const std::string& what, const std::string& saved,
+                     const std::string& present) const;
+  // The same for each network, config and secret of `spec`, a spec of the backup.
+  Status check_owners(const model::ServiceSpec& spec) const;
   void add_service(model::ServiceSpec spec);
   // Adds the networks, configs, secrets and images that are wanted, or that the services use. Then
   // tries all writes, and leaves out those that fail.

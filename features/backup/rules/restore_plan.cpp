@@ -247,6 +247,20 @@ class RestorePlanner {
     return "";
   }
 
+  // Fails if the target's name has become that of another stack's volume.
+  Status check_owner(const Target& target, const Item& item) const {
+    const auto saved = saved_.get(model::record_id(item.node, item.name));
+    std::string owner = saved ? saved->owner : "";
+    // A volume that was restored or moved has no owner until its service starts with it.
+    if (owner.empty() && !item.mounts.empty() &&
+        std::ranges::count(item.mounts, item.mounts[0].stack, &ServiceMount::stack) ==
+            std::ssize(item.mounts))
+      owner = item.mounts[0].stack;
+    for (const auto& row : store::records_named(view_, target.name))
+      SKEP_TRY(objects_.check_owner("volume " + target.name, owner, row->owner));
+    return {};
+  }
+
   // Gives the entry a target, or says why it has none.
   void place(size_t index) {
     const Item& item = entries_[index].item;
@@ -271,6 +285,7 @@ class RestorePlanner {
     const NodeRow node = is_share ? node_for_share(item) : substitutes_.node_for(home_of(item));
     if (!node) return leave_out(is_share ? "no node is ready" : substitutes_.advice(home_of(item)));
     Target target = target_on(index, *node);
+    if (const Status own = check_owner(target, item); !own) return leave_out(own.error().message);
     if (const std::string inner = foreign_data_in(target, item); !inner.empty())
       return leave_out(
           "that would also replace " + inner +
@@ -607,8 +622,13 @@ class RestorePlanner {
   }
 
   void add_service(const model::Service& service) {
-    if (view_.service_by_name(service.name))
-      return plan_.note("service " + service.name + " exists, and keeps its settings");
+    const std::string title = "service " + service.name;
+    const store::Row<model::Service> present = view_.service_by_name(service.name);
+    const Status own = present ? objects_.check_owner("its name", saved_.spec_of(service)->owner,
+                                                      view_.spec_of(*present)->owner)
+                               : objects_.check_owners(objects_.spec_for(service));
+    if (!own) return plan_.leave_out(title + ": " + own.error().message);
+    if (present) return plan_.note(title + " exists, and keeps its settings");
     const model::ServiceSpec spec = objects_.spec_for(service);
     const size_t claims_before = plan_.claims.size();
     std::string obstacle = missing_cluster_volume(service, spec);
@@ -623,7 +643,7 @@ class RestorePlanner {
     }
     if (obstacle.empty()) return objects_.add_service(spec);
     plan_.claims.resize(claims_before);
-    plan_.leave_out("service " + spec.name + ": " + obstacle);
+    plan_.leave_out(title + ": " + obstacle);
   }
 
   // --- the result
