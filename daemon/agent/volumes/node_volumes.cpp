@@ -75,6 +75,12 @@ VolumeSpec wish_of(const std::string& name, const model::Mount& mount) {
   return wish;
 }
 
+// The driver of an existing volume. Its absence isn't `not_found`, which callers take to mean that the data is gone.
+Result<VolumeDrivers::Driver*> owner_in(VolumeDrivers& drivers, const std::string& name) {
+  const Result<VolumeDrivers::Driver*> owner = drivers.find(name);
+  return owner ? owner : fail(ErrorKind::unavailable, owner.error().message);
+}
+
 }  // namespace
 
 NodeVolumes::NodeVolumes(asio::any_io_executor loop, std::vector<NamedVolumeDriver> drivers,
@@ -295,7 +301,7 @@ asio::awaitable<Status> NodeVolumes::remove(std::string name, bool force) {
   if (stored->cluster)
     co_return fail(ErrorKind::conflict, "remove " + name + ": it is a cluster volume, and in use");
   SKEP_CO_TRY(in_use());
-  const Result<Driver*> owner = drivers_.find(stored->driver);
+  const Result<Driver*> owner = owner_in(drivers_, stored->driver);
   // Nobody can remove its data then. Forgetting it is the way out if it blocks the driver's upgrade.
   const drivers::Plugin* plugin = owner ? (*owner)->named.driver->plugin() : nullptr;
   const bool is_dead = plugin && plugin->config().installed &&
@@ -352,7 +358,7 @@ asio::awaitable<Status> NodeVolumes::destroy(std::string name, Driver& driver, b
 asio::awaitable<Result<int64_t>> NodeVolumes::usage(std::string name) {
   const StoredVolume* stored = table_.find(name);
   if (!stored) co_return fail(no_such_volume(name));
-  SKEP_CO_TRY_ASSIGN(Driver * owner, drivers_.find(stored->driver));
+  SKEP_CO_TRY_ASSIGN(Driver * owner, owner_in(drivers_, stored->driver));
   SKEP_CO_TRY(co_await drivers_.ready(*owner, name));
   co_return co_await owner->named.driver->usage(name);
 }
@@ -360,7 +366,7 @@ asio::awaitable<Result<int64_t>> NodeVolumes::usage(std::string name) {
 asio::awaitable<Result<VolumeDetails>> NodeVolumes::details(std::string name) {
   SKEP_CO_TRY_ASSIGN(const Volume volume, find(name));
   if (is_plain_folder(volume.driver, volume.options)) co_return VolumeDetails();
-  SKEP_CO_TRY_ASSIGN(Driver * owner, drivers_.find(volume.driver));
+  SKEP_CO_TRY_ASSIGN(Driver * owner, owner_in(drivers_, volume.driver));
   SKEP_CO_TRY_ASSIGN(const drivers::Volume known, co_await owner->named.driver->get(name));
   co_return VolumeDetails{known.status, known.capacity_bytes};
 }
@@ -585,7 +591,7 @@ asio::awaitable<Result<std::pair<VolumeDrivers::Driver*, std::string>>> NodeVolu
     std::string name) {
   SKEP_CO_TRY_ASSIGN(const Volume volume, find(name));
   const std::string handle = table_.at(name).handle;
-  SKEP_CO_TRY_ASSIGN(Driver * owner, drivers_.find(volume.driver));
+  SKEP_CO_TRY_ASSIGN(Driver * owner, owner_in(drivers_, volume.driver));
   SKEP_CO_TRY(co_await drivers_.ready(*owner, name));
   co_return std::pair(owner, handle);
 }
@@ -653,7 +659,7 @@ asio::awaitable<Status> NodeVolumes::settle_one(std::string name) {
   const StoredVolume* stored = table_.find(name);
   if (!stored || stored->stage == VolumeStage::made) co_return Status();
   const VolumeStage stage = stored->stage;
-  SKEP_CO_TRY_ASSIGN(Driver * owner, drivers_.find(stored->driver));
+  SKEP_CO_TRY_ASSIGN(Driver * owner, owner_in(drivers_, stored->driver));
   if (!owner->ready) co_return Status();  // retried after its restore
   if (stage == VolumeStage::intended) co_return co_await make(name, *owner, Attempt::repeated);
   co_return co_await destroy(name, *owner, /*force=*/false);

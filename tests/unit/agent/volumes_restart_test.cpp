@@ -261,6 +261,8 @@ TEST_CASE("volumes of a removed driver are listed and can only be removed by for
         "remove data: error looking up volume plugin vendor-nfs: plugin \"vendor-nfs\" not found; "
         "this node has: local; install it again, or add --force to forget the volume and keep its "
         "data");
+  // Regression: it was not_found, so `stack rm --volumes` said that it had removed the volume.
+  CHECK(remove(world, "data").error().kind == ErrorKind::unavailable);
   CHECK(remove(world, "data", true));
   CHECK(remove(world, "used", true).error().kind == ErrorKind::conflict);
   REQUIRE(world.unassign_all());
