@@ -15,9 +15,9 @@ set(daemon_uses skep_api skep_manager skep_pki nlohmann_json::nlohmann_json)
 set(cli_headers json)
 set(cli_uses skep_cli_commands nlohmann_json::nlohmann_json)
 
-# The client has no planner, so a feature's commands may call none of its rules.
+# The client has no planner, so a feature's commands may call only those of its rules that are in for_client.cpp.
 if(SKEP_CLIENT)
-  file(GLOB sources CONFIGURE_DEPENDS */cli/*.cpp)
+  file(GLOB sources CONFIGURE_DEPENDS */cli/*.cpp */rules/for_client.cpp)
   set(SKEP_HEADERS ${cli_headers})
   skep_library(skep_all_feature_cli SOURCES ${sources} LINK ${cli_uses})
   return()

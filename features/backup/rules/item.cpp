@@ -211,19 +211,8 @@ std::string Item::key() const {
   return fmt::format("{}#{:016x}", name, model::record_id({}, text).bits.low);
 }
 
-std::string Item::title() const {
-  return (model::names_a_bind(name) ? "folder " : "volume ") + name +
-         (kind == Kind::local ? " of " + hostname : "");
-}
-
 std::string Item::folder() const {
   return model::names_a_bind(name) ? name : driver ? model::bound_folder(*driver) : "";
-}
-
-std::vector<std::string> Item::services() const {
-  std::vector<std::string> names;
-  for (const ServiceMount& mount : mounts) names.push_back(mount.service);
-  return names;
 }
 
 std::vector<Holding> holdings(const store::View& view) {

@@ -114,13 +114,4 @@ Status validate(const Manifest& manifest) {
   return fail(ErrorKind::invalid, "its manifest is damaged");
 }
 
-std::string uncovered_text(const std::string& name) {
-  return "Not saved: " + name +
-         ". Give its service the label skep.backup=pause, or skep.backup=off.";
-}
-
-std::string second_text(model::WallTime time) {
-  return model::replace_all(model::time_text(time).substr(0, 19), "T", " ") + " UTC";
-}
-
 }  // namespace skep::backup
