@@ -3,6 +3,7 @@
 A site behind HTTPS and a PostgreSQL run throughout. Users insert rows, visit the site, create configs, scale services,
 and deploy, update and remove stacks with jobs. A job and a backup are scheduled for every minute. After each fault the
 cluster must recover, with all acknowledged rows and configs. In the end the last backup is restored.
+A volume with a standby copy and a cluster volume each get a line after each fault, and then move to the other worker.
 
 After a ninth of the time, and at the end, the users stop and remove what they have made. The same tasks then run on the
 same nodes under the same leader, and census.py counts what each node holds. A restart would hide a leak, so the skepd
@@ -29,13 +30,15 @@ from collections import Counter
 import pytest
 
 import census
+import csi
 from acme import Pebble, served, visit
 from chaos import TIMEOUT_S, User, three_managers, working
 from failover import Client, Connection, push_postgres
 from harness import BUSYBOX, HTTPD, TREE, UNDO, Engine, Lost, Repeated, eventually, node1, node2, node3, node4, node5
 from sites import PROXY
+from standbys import needs_btrfs, places
 
-pytestmark = pytest.mark.cluster(5)
+pytestmark = [pytest.mark.cluster(5), needs_btrfs, csi.NEEDS]
 NODES = (node1, node2, node3, node4, node5)
 MANAGERS = NODES[:3]
 NEVER_RESTARTED = (node1, node4)
@@ -162,6 +165,32 @@ class Configs:
         assert not removed & listed, f"{manager} has configs that were removed"
 
 
+class Notebooks:
+    """Two services on the workers, which only keep a file: `mirrored` with a standby copy, and `shared` on a cluster volume."""
+
+    MOUNTS = {"mirrored": "source=mirrored --label skep.standby=10s --constraint node.role==worker",
+              "shared": f"source=shared,volume-driver=csi --constraint node.hostname=={node4}"}
+
+    def __init__(self):
+        self.lines, self.node = [], node4
+        for name, mount in self.MOUNTS.items():
+            node1.skep(f"service create -d --name {name} --stop-signal KILL --mount target=/data,{mount} {BUSYBOX} sleep 1d")
+
+    def check_and_write(self):
+        for name in self.MOUNTS:
+            assert soon(lambda: [node1.exec(f"{name}.1", "touch /data/lines; cat /data/lines")])[0].split() == self.lines, name
+        self.lines.append(str(len(self.lines)))
+        for name in self.MOUNTS:
+            soon(lambda: node1.exec(f"{name}.1", "grep -qx $0 /data/lines || echo $0 >>/data/lines; sync /data/lines".replace("$0", self.lines[-1])), "")
+
+    def move_to(self, node):
+        if node != self.node:
+            soon(lambda: node1.skep(f"service update -d --constraint-rm node.hostname=={self.node} --constraint-add node.hostname=={node} shared"))
+        self.node = node
+        soon(lambda: places("mirrored")[0] == node or not node1.skep("standby switch mirrored", timeout_s=LIMIT_S))
+        soon(lambda: [node.container(name) for name in self.MOUNTS])
+
+
 class Soak:
     def __init__(self, seed, period_s, ca, evidence):
         self.random, self.period_s, self.ca, self.evidence = random.Random(seed), period_s, ca, evidence
@@ -179,6 +208,8 @@ class Soak:
         push_postgres()
         for node in NODES:
             node.skep("pull -q", BUSYBOX)
+        csi.start_plugin()
+        self.notebooks = Notebooks()
         node1.skep("stack deploy -c - site", input=LASTING_STACK, timeout_s=LIMIT_S)
         node1.skep("backup init --password-file - --keep last=2", node1.folder / "repository", input="password\n")
         self.wait_for_recovery()
@@ -246,6 +277,8 @@ class Soak:
         self.wait_for_recovery()
         for manager in MANAGERS:
             self.configs.check(manager)
+        self.notebooks.check_and_write()
+        self.notebooks.move_to(node5 if self.notebooks.node == node4 else node4)
         counts = {**self.counts, "rows": len(self.rows()), "configs": len(self.configs.kept + self.configs.removed),
                   "backups": len(self.backups), "certificates": len(self.serials),
                   **{f"KiB on {node}": node.memory_kb("RssAnon") for node in NEVER_RESTARTED}}
@@ -292,10 +325,12 @@ class Soak:
         remove("configs", "note")
         self.configs.removed += self.configs.kept
         self.configs.kept = []
+        self.notebooks.move_to(node4)
+        self.notebooks.check_and_write()
         let_lead(node1)
         self.wait_for_recovery()
         soon(lambda: [task for task in node1.get("/tasks") if task["Status"]["State"] != "running"], [])
-        assert sorted(one["Spec"]["Name"] for one in node1.get("/services")) == ["site_db", "site_web", PROXY]
+        assert sorted(one["Spec"]["Name"] for one in node1.get("/services")) == ["controller", "csi", "mirrored", "shared", "site_db", "site_web", PROXY]
 
     def count(self, title):
         return {node: soon(lambda: census.take(node, self.evidence / f"{node}-{title}.txt")) for node in NODES}
@@ -344,6 +379,7 @@ def evidence(seed):
 
 def test_a_long_run_loses_no_write_and_leaks_nothing(option, seed, evidence):
     seconds = option.seconds or 90 * 60
+    csi.load_driver("unpublish_fences = true")
     three_managers()
     with Pebble(evidence, node4, CERTIFICATE_LIFE_S) as ca:
         soak = Soak(seed, option.fault_every, ca, evidence)
