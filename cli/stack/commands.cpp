@@ -276,6 +276,10 @@ class StackClient {
       const std::string kept = text_at(one, "/Kept");
       say(kept.empty() ? "remove " + volume : volume + " stays: " + kept,
           kept.empty() ? stdout : stderr);
+      for (const Json& host : array_at(one, "/Leftovers"))
+        say("note: " + text_at(host, "") + " may still have an older copy of " +
+                text_at(one, "/Name") + "; `skep volume ls` on that machine shows it",
+            stderr);
       code = kept.empty() ? code.value_or(0) : 1;
     }
     if (code == 1)

@@ -386,6 +386,12 @@ Status note_volume(store::Draft& draft, const model::VolumeNews& news) {
       return {};
     }
     draft.erase(id);
+    // A removed service's claim would make its next deploy wait for data that is no more.
+    for (const auto& claim : draft.tagged<model::VolumeClaim>(store::claim_tag(row.name))) {
+      if (claim->node == row.node && claim->volume == row.name &&
+          !draft.service_by_name(claim->service))
+        draft.erase(claim->id);
+    }
     return {};
   }
   const store::Row<model::Node> node = draft.node(told.node);

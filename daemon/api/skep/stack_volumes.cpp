@@ -1,7 +1,7 @@
 // DELETE /skep/v1/stacks/NAME/volumes removes the volumes that a removed stack owns, on all nodes.
 //
-// The answer is [{"Name", "Hostname", "Kept"}..]. "Kept" says why a volume is still there, and is empty
-// if it was removed. Only the managers' record says what the stack owns, so an external volume, a bind
+// The answer is [{"Name", "Hostname", "Kept", "Leftovers"}..]. "Kept" says why a volume is still there,
+// and is empty if it was removed. "Leftovers" are the machines that may have older files of it. Only the managers' record says what the stack owns, so an external volume, a bind
 // and another stack's volume of a similar name are never touched.
 // SPDX-License-Identifier: Apache-2.0
 #include <nlohmann/json.hpp>
@@ -52,6 +52,20 @@ asio::awaitable<Status> check_made_for_stack(Context& context, const Request& re
                  "it wasn't made for this stack; an administrator can use `skep volume rm`");
 }
 
+// The host names of the machines that may keep files of the volume after its removal: a node that has
+// left the cluster, and one that has a spare copy from a move or a promotion.
+std::set<std::string> leftovers_of(const store::View& view, const model::VolumeRecord& record) {
+  std::set<std::string> hostnames;
+  const store::Row<model::Node> node = view.node(record.node);
+  if (!node || node->has_left()) hostnames.insert(record.hostname);
+  for (const auto& claim : view.tagged<model::VolumeClaim>(store::claim_tag(record.name))) {
+    if (claim->node == record.node && claim->volume == record.name &&
+        !claim->former_hostname.empty())
+      hostnames.insert(claim->former_hostname);
+  }
+  return hostnames;
+}
+
 asio::awaitable<Status> remove_from_node(Context& context, const Request& request, Record record) {
   SKEP_CO_TRY_ASSIGN(const store::View* whole, need_whole_store(context));
   SKEP_CO_TRY(check_unmounted(*whole, *record));
@@ -76,23 +90,24 @@ Answer remove_stack_volumes(Context& context, const Request& request, Exchange&)
   SKEP_CO_TRY(model::may_use_stack(request.principal, stack));
   LargeRead read = co_await LargeRead::begin(context);
   SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
-  std::vector<Record> records;
+  std::vector<std::pair<Record, std::set<std::string>>> records;
   const auto find = [&]() -> Status {
     if (stack.empty() || !requests::read_stack(*store, stack).services.empty())
       return fail(ErrorKind::conflict, "stack " + stack + " has services; remove those first");
     store->each<model::VolumeRecord>([&](const Record& record) {
-      if (record->owner == stack) records.push_back(record);
+      if (record->owner == stack) records.emplace_back(record, leftovers_of(*store, *record));
     });
     return {};
   };
   SKEP_CO_TRY(co_await read.run(find));
   nlohmann::json list = nlohmann::json::array();
-  for (const Record& record : records) {
+  for (const auto& [record, leftovers] : records) {
     const Status removed = co_await remove_from_node(context, request, record);
     nlohmann::json& row = list.emplace_back();
     row["Name"] = record->name;
     row["Hostname"] = record->hostname;
     row["Kept"] = removed ? "" : removed.error().message;
+    row["Leftovers"] = leftovers;
   }
   co_return Response::json(json_text(list));
 }

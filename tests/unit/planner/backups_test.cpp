@@ -289,6 +289,20 @@ TEST_CASE_METHOD(BackupWorld, "an ended task's history doesn't bring a removed v
   CHECK(steps().empty());
 }
 
+TEST_CASE_METHOD(BackupWorld, "a removed service's claim goes with its volume") {
+  const model::ServiceId id = start(database("pause"));
+  const model::VolumeNews removed{model::VolumeNews::Kind::removed,
+                                  {.name = "data", .node = tasks(id).at(0)->node}};
+  const auto has_claim = [&] {
+    return store().first<model::VolumeClaim>([](const auto&) { return true; }) != nullptr;
+  };
+  REQUIRE(remove(id));
+  agents_obey();
+  CHECK(has_claim());
+  REQUIRE(ask(requests::note_volume, removed));
+  CHECK_FALSE(has_claim());
+}
+
 TEST_CASE("the retention keeps the newest backup of each period, and all that are pinned") {
   const model::WallTime now = model::WallTime() + std::chrono::days(1000);
   std::vector<backup::Listed> all;
