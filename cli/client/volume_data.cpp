@@ -203,7 +203,12 @@ Result<VolumeSite> find_volume(const Daemon& daemon, const std::optional<std::st
   // The volume was found by asking the nodes, but a hostile worker could falsely report that it has
   // the volume. So distrust another node on which the managers never recorded the volume: never
   // write there, and read from there only if the managers have no record of the volume anywhere.
-  const bool only_claimed = found.node != own.node && !former.contains(found.node);
+  bool only_claimed = found.node != own.node && !former.contains(found.node);
+  if (only_claimed && former.empty()) {  // an administrator may have created it there
+    SKEP_TRY_ASSIGN(const Json records, daemon.get("/skep/v1/volume-records?node=" + found.node +
+                                                   "&name=" + url_escape(name)));
+    only_claimed = records.empty() || text_at(records.front(), "/State") != "confirmed";
+  }
   if (only_claimed && (access == VolumeAccess::write || !former.empty()))
     return fail(ErrorKind::conflict,
                 found.hostname + " reports a volume " + name +

@@ -5,7 +5,8 @@
 //
 // Owners. Anybody who creates an object can write that label, so it gives no rights. For those, an
 // object has an *owner*: the name of the stack whose deploy has made it, or empty. Only the managers
-// set it, and it never changes once it is set.
+// set it, and it never changes once it is set. A volume also gets one if an administrator creates it
+// with that label.
 //
 // The rules: docs/reference/semantics.md#stacks
 // SPDX-License-Identifier: Apache-2.0

@@ -10,6 +10,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <algorithm>
 #include "core/model/objects.hpp"
 
 namespace skep::model {
@@ -58,6 +59,11 @@ struct VolumeRecord {
   bool operator==(const VolumeRecord&) const = default;
 };
 
+// Whether all services that have mounted the volume belong to `stack`. True if none has.
+inline bool is_mounted_only_by(const VolumeRecord& record, const std::string& stack) {
+  return std::ranges::all_of(record.mounts, [&](const auto& one) { return one.stack == stack; });
+}
+
 // What a manager has learned about a volume from a request that it has served.
 struct VolumeNews {
   enum class Kind : uint32_t {
@@ -68,7 +74,8 @@ struct VolumeNews {
     removed,   // the user has removed the volume, or does without it
   };
   Kind kind = Kind::made;
-  VolumeRecord record{};  // has at least the name and the node
+  // Has at least the name and the node. Its owner, if any, is on the word of an administrator or a backup.
+  VolumeRecord record{};
   bool operator==(const VolumeNews&) const = default;
 };
 

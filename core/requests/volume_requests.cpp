@@ -415,6 +415,7 @@ Status note_volume(store::Draft& draft, const model::VolumeNews& news) {
   row.state = VolumeRecord::State::confirmed;
   row.filled |= news.kind != Kind::made;
   row.unwritten &= news.kind == Kind::made;
+  if (row.owner.empty() && model::is_mounted_only_by(row, told.owner)) row.owner = told.owner;
   if (row.mounts.empty()) row.mounts = told.mounts;
   draft.put(std::move(row));
   return {};

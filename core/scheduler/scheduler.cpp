@@ -170,10 +170,8 @@ void expect_volumes(const store::View& view, Task& task, ExpectedVolumes expecte
   const store::Row<model::ServiceSpec> spec = view.spec_of(task);
   const auto is_own = [&](const store::Row<model::VolumeRecord>& record) {
     const bool is_there = record->node == task.node || store::is_lost(view, *record);
-    const bool was_restored = record->owner.empty() && record->filled &&
-                              std::ranges::all_of(record->mounts, [&](const auto& one) {
-                                return one.stack == spec->owner;
-                              });
+    const bool was_restored =
+        record->owner.empty() && record->filled && model::is_mounted_only_by(*record, spec->owner);
     return is_there && record->state != model::VolumeRecord::State::expected &&
            (record->owner == spec->owner || was_restored);
   };

@@ -93,7 +93,7 @@ VolumeRecord merged(const store::View& view, const VolumeRecord& stored,
 bool may_adopt(const VolumeRecord& row, const model::ServiceSpec& spec) {
   return row.owner.empty() &&
          (row.filled || std::ranges::count(spec.task.guarded_volumes, row.name) == 0) &&
-         std::ranges::all_of(row.mounts, [&](const auto& one) { return one.stack == spec.owner; });
+         model::is_mounted_only_by(row, spec.owner);
 }
 
 // A stack gains a volume that it declares, and gives up one that it has come to call external.

@@ -11,6 +11,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "core/model/stack.hpp"
 #include "core/rules/features.hpp"
 #include "core/rules/mounts.hpp"
 #include "core/store/volume_records.hpp"
@@ -33,7 +34,8 @@ asio::awaitable<Status> tell_leader(Context& context, model::VolumeNews news) {
   if (written) co_return Status();
   const Error error =
       written.error().within("the managers can't record volume " + news.record.name);
-  if (!model::data_labels_in(labels).empty() || labels.contains(std::string(model::kSharedLabel)))
+  if (!model::data_labels_in(labels).empty() || labels.contains(std::string(model::kSharedLabel)) ||
+      !news.record.owner.empty())
     co_return fail(error.kind, error.message + "; repeat the command");
   base::log_warning("api", error.message);
   co_return Status();
@@ -103,7 +105,10 @@ asio::awaitable<Status> record_made_volume(Context& context, const Request& requ
   const auto asked = docker_json::parse_volume_create(request.body);
   if (request.principal.role != Role::admin || !asked || asked->name.empty() || asked->cluster)
     co_return Status();
-  co_return co_await tell_leader(context, news_of(NewsKind::made, *asked, node));
+  // Only this request has labels that are an administrator's own. Those of a copy come from a node.
+  model::VolumeNews news = news_of(NewsKind::made, *asked, node);
+  news.record.owner = model::stack_name(asked->labels);
+  co_return co_await tell_leader(context, news);
 }
 
 asio::awaitable<Status> record_filled_volume(Context& context, const Request& request,

@@ -247,17 +247,16 @@ class RestorePlanner {
     return "";
   }
 
+  // The stack that owned the item when it was saved; empty: none.
+  std::string owner_of(const Item& item) const {
+    const auto saved = saved_.get(model::record_id(item.node, item.name));
+    return saved ? saved->owner : "";
+  }
+
   // Fails if the target's name has become that of another stack's volume.
   Status check_owner(const Target& target, const Item& item) const {
-    const auto saved = saved_.get(model::record_id(item.node, item.name));
-    std::string owner = saved ? saved->owner : "";
-    // A volume that was restored or moved has no owner until its service starts with it.
-    if (owner.empty() && !item.mounts.empty() &&
-        std::ranges::count(item.mounts, item.mounts[0].stack, &ServiceMount::stack) ==
-            std::ssize(item.mounts))
-      owner = item.mounts[0].stack;
     for (const auto& row : store::records_named(view_, target.name))
-      SKEP_TRY(objects_.check_owner("volume " + target.name, owner, row->owner));
+      SKEP_TRY(objects_.check_owner("volume " + target.name, owner_of(item), row->owner));
     return {};
   }
 
@@ -685,7 +684,8 @@ class RestorePlanner {
                               .node = target.node,
                               .driver = item.driver,
                               .labels = item.labels,
-                              .mounts = item.mounts}});
+                              .mounts = item.mounts,
+                              .owner = owner_of(item)}});
     const model::NodeId home = home_of(item);
     if (store::is_silent(view_, home) && view_.get(model::record_id(home, item.name)))
       plan_.records.push_back({Kind::removed, {.name = item.name, .node = home}});

@@ -345,6 +345,17 @@ def test_two_stacks_never_share_a_volume_whichever_starts_first(vault):
 
 
 @pytest.mark.endurance
+def test_an_administrator_hands_a_filled_volume_to_the_stack(vault):
+    (WORK / "large").mkdir()
+    (WORK / "large/given").write_text("handed over")
+    node1.skep(f"--node {node2.name} volume create --label com.docker.stack.namespace=shop shop_large")
+    node1.pipeline(f"tar --zstd -C {WORK}/large -c . | skep volume restore shop_large -")
+    deploy(with_volume("large"))
+    assert ci("exec shop_app cat /data/given") == "handed over"
+    deploy(stack_file("shop"))
+
+
+@pytest.mark.endurance
 def test_a_stack_of_dockers_becomes_the_keys_with_its_volumes(vault):
     file = json.dumps({"version": "3.8", "volumes": {"data": None}, "services": {
         "app": {"image": HTTPD, "stop_signal": "KILL", "volumes": ["data:/data"]}}})
