@@ -159,8 +159,14 @@ asio::awaitable<Result<FolderLook>> look_at_folder(NodeContext& node, std::strin
   if (!model::is_plain_volume({volume.driver, volume.options}) || volume.path.empty())
     co_return fail(ErrorKind::invalid, "volume " + name + " isn't a plain folder");
   const std::vector<std::string> words = {node.options.archive_program, "look", volume.path, stamp};
-  SKEP_CO_TRY_ASSIGN(const ArchiverReply look, co_await ask_archiver(words, archiver::Kind::room));
-  co_return FolderLook{look.head.has_data, look.payload, std::to_string(look.head.bytes)};
+  Result<ArchiverReply> look = co_await ask_archiver(words, archiver::Kind::room);
+  if (!look) {
+    // After a boot, the folder may be on a file system that its driver has yet to mount.
+    SKEP_CO_TRY(co_await node.volumes.driver_of(name));
+    look = co_await ask_archiver(words, archiver::Kind::room);
+  }
+  if (!look) co_return fail(look.error());
+  co_return FolderLook{look->head.has_data, look->payload, std::to_string(look->head.bytes)};
 }
 
 std::unique_ptr<ContainerStep> fill_step(StepContext& container) {
