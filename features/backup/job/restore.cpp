@@ -111,6 +111,7 @@ class RestoreRun {
         interrupted_.insert(one.volumes.begin(), one.volumes.end());
     }
     for (const Target& target : plan_.targets) SKEP_TRY(check(target));
+    spare_services_of_failures();
     SKEP_TRY_ASSIGN(const Settings settings,
                     work_.daemon.get(kBackupsPath).and_then(&decode<Settings>));
     const std::string verb = request_.dry_run ? "Would restore " : "Restored ";
@@ -265,6 +266,27 @@ class RestoreRun {
     return {};
   }
 
+  bool has_failed(const Target& target) const {
+    return std::ranges::count(merge_.wish.failed, target.entry) > 0;
+  }
+
+  // A service with both old and restored volumes must not run. So if one of its volumes is known to
+  // fail before any is filled, the others stay as they are, and the service goes on.
+  void spare_services_of_failures() {
+    const auto spare = [&](const Refill& one) {
+      for (const Target& other : plan_.targets) {
+        const auto service = std::ranges::find_first_of(one.target.services, other.services);
+        if (!has_failed(other) || service == one.target.services.end()) continue;
+        note_failure(one.target,
+                     {ErrorKind::conflict, "service " + *service + " also mounts " + other.title() +
+                                               "; to restore one without the other, use --volume"});
+        return true;
+      }
+      return false;
+    };
+    for (size_t spared = 1; spared > 0;) spared = std::erase_if(refills_, spare);
+  }
+
   Status keep_existing(const Target& target, const cli::VolumeSite& site) {
     const Json present = parse_json<Json>(site.settings);
     // A folder has no label. The same command has found it empty, and no task has started since.
@@ -351,9 +373,6 @@ class RestoreRun {
   // The volumes of the running services that now have both old and restored data.
   std::set<std::string> mixed_volumes() const {
     std::map<std::string, std::pair<bool, bool>> services;  // has a filled target, and a failed one
-    const auto has_failed = [&](const Target& one) {
-      return std::ranges::count(merge_.wish.failed, one.entry) > 0;
-    };
     for (const Target& one : plan_.targets) {
       for (const std::string& name : one.services) {
         services[name].first |= !has_failed(one) && restored_.contains(one.name);
@@ -374,7 +393,7 @@ class RestoreRun {
     const std::set<std::string> mixed = mixed_volumes();
     SKEP_TRY_ASSIGN(const std::string kept, mixed.empty() ? std::string() : mark(mixed));
     for (const Target& one : plan_.targets) {
-      if (std::ranges::count(merge_.wish.failed, one.entry) > 0) restored_.erase(one.name);
+      if (has_failed(one)) restored_.erase(one.name);
     }
     // NAME@NODE restores only one of the volumes of that name.
     const bool is_one_copy = request_.wish.volume.find('@') != std::string::npos;
@@ -401,6 +420,7 @@ class RestoreRun {
       if (!stopped) note_failure(one.target, stopped.error());
       return !stopped;
     });
+    spare_services_of_failures();
     std::string own_mark;
     if (refills_.size() > 1) {
       std::set<std::string> names;

@@ -120,15 +120,20 @@ def test_a_drain_stops_nothing_while_another_container_keeps_the_volume_and_a_ro
     node1.skep("service rm held")
 
 
+def deploy_with_folder(stack, folder):
+    """Returns the nodes of the live volume and of the copy."""
+    (folder / "files").mkdir()
+    (folder / "files/uploaded").write_text("uploaded")
+    (folder / "compose.yaml").write_text(json.dumps({"volumes": {"data": None}, "services": {"app": {
+        "image": BUSYBOX, "command": "sleep 1d", "stop_signal": "KILL", "volumes": ["./files:/files", "data:/data"],
+        "deploy": {"labels": {"skep.standby": "5s", "skep.backup": "pause"}, "placement": {"constraints": ["node.role==worker"]}}}}}))
+    node1.skep("stack deploy -c compose.yaml", stack, cwd=folder)
+    return places(f"{stack}_app")
+
+
 @pytest.mark.endurance
 def test_a_project_folder_that_is_first_written_after_a_switch_replaces_its_old_upload(tmp_path):
-    (tmp_path / "files").mkdir()
-    (tmp_path / "files/uploaded").write_text("uploaded")
-    (tmp_path / "compose.yaml").write_text(json.dumps({"volumes": {"data": None}, "services": {"app": {
-        "image": BUSYBOX, "command": "sleep 1d", "stop_signal": "KILL", "volumes": ["./files:/files", "data:/data"],
-        "deploy": {"labels": {"skep.standby": "5s"}, "placement": {"constraints": ["node.role==worker"]}}}}}))
-    node1.skep("stack deploy -c compose.yaml late", cwd=tmp_path)
-    first, second = places("late_app")
+    first, second = deploy_with_folder("late", tmp_path)
     node1.skep("standby switch late_app")
     inside("late_app", "echo written >/files/written")
     eventually(lambda: len(standby("late_app")["Volumes"]), 2)
@@ -154,6 +159,31 @@ def test_a_backup_reads_a_snapshot_and_pauses_for_less_than_a_second(tmp_path):
     assert inside("saved", "cat /data/file") == "saved"
     assert not [one for one in first.get("/volumes/saved_data")["Status"]["Snapshots"] if one.startswith("backup")]
     node1.skep("service rm saved")
+
+
+@pytest.mark.endurance
+@needs("restic")
+def test_neither_a_restore_onto_the_standby_nor_an_unwritten_folder_holds_up_a_promotion(tmp_path):
+    Repository(tmp_path / "repository").init()
+    first, second = deploy_with_folder("cut", tmp_path)
+    inside("cut_app", "echo written >/files/written")
+    eventually(lambda: len(standby("cut_app")["Volumes"]), 2)
+    back_up()
+    node1.skep("stack deploy --refill ./files -c compose.yaml cut", cwd=tmp_path)
+    eventually(lambda: volumes_on(second, "cut_"), ["cut_data"])
+    inside("cut_app", "echo newer >/data/file")
+    await_copy("cut_app")
+    cut_power(first)
+    eventually(lambda: standby("cut_app")["State"], "down")
+    node1.skep(f"backup restore --stack cut --replace --substitute {first}={second}", status=1,
+               fails=f"service cut_app also mounts volume cut_data on {second}")
+    node1.skep("standby promote -f cut_app")
+    assert inside("cut_app", "cat /data/file") == "newer"
+    first.playground("start")
+    inside("cut_app", "echo written >/files/written")
+    eventually(lambda: len(standby("cut_app")["Volumes"]), 2)
+    assert places("cut_app") == (second, first)
+    node1.skep("stack rm cut")
 
 
 @pytest.mark.endurance
