@@ -35,14 +35,13 @@ using api::Answer, api::Context, api::Exchange, api::Fresh, api::Request, api::R
 
 constexpr int kPromotionTriesMax = 5;
 
+// Leaves out the volumes and the services, some of which a scoped user may not see.
 nlohmann::json describe(const store::View& view, const Set& set, model::WallTime now) {
   const model::Standby& row = set.latest();
   const Standing standing = standing_of(view, set, now);
   nlohmann::json json = {
       {"ID", set.rows.front()->id.str()},
       {"Name", row.set},
-      {"Volumes", set.names()},
-      {"Services", row.services},
       {"Node", row.node.str()},
       {"Hostname", row.hostname},
       {"Period", row.period.count()},
@@ -54,14 +53,9 @@ nlohmann::json describe(const store::View& view, const Set& set, model::WallTime
       {"CanPromote", promotion(view, set, now).has_value()},
       {"IsStuck", row.move_to && !check_move(view, set, row.move_to)},
       {"Unchecked", nlohmann::json::array()},
-      {"IDs", nlohmann::json::array()},
       {"Losers", nlohmann::json::array()},
       {"Copy", nullptr},
       {"Others", nlohmann::json::array()}};
-  for (const auto& one : set.rows) {
-    json["IDs"].push_back(one->id.str());
-    if (!one->driver) json["Unchecked"].push_back(one->name);
-  }
   for (const model::StandbyCopy& copy : set.copies()) {
     if (copy != standing.copy) {
       json[copy.keep_before != 0 ? "Losers" : "Others"].push_back(copy.node.str());
@@ -86,12 +80,20 @@ Answer list_sets(Context& context, const Request&, Exchange&) {
       const auto hides = [&](const std::string& name) {
         return read.whole_store().service_by_name(name) && !visible->service_by_name(name);
       };
-      if (!std::ranges::all_of(set.rows, sees_row) ||
-          std::ranges::any_of(set.latest().services, hides))
+      // The set is named after its first service.
+      if (std::ranges::none_of(set.rows, sees_row) || hides(set.latest().services.front()))
         continue;
-      all.push_back(describe(read.whole_store(), set, now));
-      if (is_scoped)
-        all.back()["Problem"] = all.back()["Failure"] = "";  // they may name other stacks' objects
+      nlohmann::json& json = all.emplace_back(describe(read.whole_store(), set, now));
+      for (const std::string& name : set.latest().services) {
+        if (!hides(name)) json["Services"].push_back(name);
+      }
+      for (const auto& row : set.rows) {
+        if (!sees_row(row)) continue;
+        json["Volumes"].push_back(row->name);
+        json["IDs"].push_back(row->id.str());
+        if (!row->driver) json["Unchecked"].push_back(row->name);
+      }
+      if (is_scoped) json["Problem"] = json["Failure"] = "";  // they may name other stacks' objects
     }
     text = api::json_text(all);
     return Status();
