@@ -79,6 +79,8 @@ struct StandbyChange {
   struct Row {
     StandbyId id{};
     uint64_t epoch = 0;  // except for a wish, the change is refused unless the row still has it
+    // At the end of a check: the volume's driver, as its node names it, if that isn't skep's own.
+    std::string driver{};
     bool operator==(const Row&) const = default;
   };
   Kind kind = Kind::begin;

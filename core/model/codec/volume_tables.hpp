@@ -94,6 +94,7 @@ void fields(auto& visit, Is<model::Standby> auto& value) {
 void fields(auto& visit, Is<model::StandbyChange::Row> auto& value) {
   SKEP_FIELD(id);
   SKEP_FIELD(epoch);
+  SKEP_FIELD(driver);
 }
 
 void fields(auto& visit, Is<model::StandbyChange> auto& value) {

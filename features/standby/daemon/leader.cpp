@@ -26,6 +26,7 @@ using Attempt = asio::awaitable<StandbyFailure>;
 
 constexpr size_t kReplyFrameBytesMax = 1 << 20;
 constexpr size_t kStreamWindowBytes = 2 << 20;
+constexpr size_t kDriverNameBytesMax = 255;
 constexpr size_t kJobsMax = 16;  // besides switches; each has up to two tunnels
 constexpr milliseconds kLookPeriod{500}, kWatchPeriod{250}, kStopCheckPeriod{20};
 constexpr seconds kIdlePeriod{2}, kLeaseRenewalPeriod{5};
@@ -107,7 +108,7 @@ asio::awaitable<void> renew_lease(api::Context& context, manager::LeaseVolumes r
 // The actions of one job that has begun.
 class Runner {
  public:
-  Runner(api::Context& context, const Job& job) : context_(context), job_(job) {}
+  Runner(api::Context& context, Job& job) : context_(context), job_(job) {}
 
   Attempt run() {
     const auto first = co_await (act() || watch());
@@ -133,6 +134,11 @@ class Runner {
     StandbyFailure failure = co_await call.open(context_, "order", action.order);
     if (!failure) failure = co_await call.finish();
     labels_ = std::move(call.outcome.labels);
+    for (model::StandbyChange::Row& row : job_.begin.rows) {
+      const auto found = call.outcome.drivers.find(row.id.str());
+      if (found != call.outcome.drivers.end())
+        row.driver = found->second.substr(0, kDriverNameBytesMax);
+    }
     // Only the node with the live volumes can say that they need a conversion.
     if (action.node == job_.begin.node && failure.kind == StandbyFailure::Kind::unconverted)
       failure.kind = StandbyFailure::Kind::other;
@@ -201,7 +207,7 @@ class Runner {
   }
 
   api::Context& context_;
-  const Job& job_;
+  Job& job_;                                     // gets the drivers that a check finds
   std::map<std::string, model::Labels> labels_;  // from the last order, for the next
   base::MonoTime progress_at_ = base::mono_time();
 };

@@ -1,6 +1,7 @@
 // A node's half of the jobs. rules/orders.hpp decides, and agent::VolumeSnapshots acts.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/base/text.hpp"
+#include "core/rules/mounts.hpp"
 #include "core/rules/project_folders.hpp"
 #include "daemon/agent/images/task_images.hpp"
 #include "daemon/agent/volumes/volume_snapshots.hpp"
@@ -112,9 +113,11 @@ Done obey_alone(api::Context& context, const Order& order, Outcome& outcome) {
                             step.clone);
   }
   for (const Order::Volume& wanted : order.volumes) {
-    if (const auto volume = context.volumes.find(wanted.name);
-        volume && order.kind == Order::Kind::take)
-      outcome.labels[wanted.name] = volume->labels;
+    const Result<agent::Volume> volume = context.volumes.find(wanted.name);
+    if (volume && order.kind == Order::Kind::take) outcome.labels[wanted.name] = volume->labels;
+    if (volume && order.kind == Order::Kind::check &&
+        volume->driver != model::kSnapshotVolumeDriver)
+      outcome.drivers[wanted.standby] = volume->driver;
   }
   co_return Status();
 }

@@ -28,6 +28,7 @@ struct Outcome {
   model::StandbyFailure::Kind kind = model::StandbyFailure::Kind::other;  // none: it has succeeded
   std::string text{};
   std::map<std::string, model::Labels> labels{};  // of an order's volumes, by their names
+  std::map<std::string, std::string> drivers{};   // by the ids of their rows (StandbyChange::Row)
 };
 
 // An image that the node should have before it takes over.
@@ -39,7 +40,7 @@ NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(Order::Volume, name, standby, ne
                                                 keep_before, driver, labels, replaces_upload)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(Order, kind, epoch, volumes, precedes_switch)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(Transfer, name, standby, epoch, base)
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(Outcome, kind, text, labels)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(Outcome, kind, text, labels, drivers)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(ImageWish, image, registry_auth)
 
 // Errors: invalid.

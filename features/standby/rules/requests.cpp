@@ -120,15 +120,21 @@ struct Write {
     if (failure.kind != Fault::lacks_base) row.move_to = {};
   }
 
-  // Unless the managers know of another, a volume that can be sent is of skep's own driver.
+  // If the managers know of no driver but a plain one, the node says which it is. It can't name
+  // options, and another driver's name goes only into the row, which is used for nothing but copies.
   void note_driver(Standby& row) const {
     const store::Row<model::VolumeRecord> stored = draft.get(model::record_id(row.node, row.name));
     if (row.driver || !stored) return;
     model::VolumeRecord record = *stored;
-    if (!record.driver || model::is_plain_volume(*record.driver))
-      record.driver = {std::string(model::kSnapshotVolumeDriver)};
-    row.driver = record.driver;
-    row.driver->options.erase("from");
+    const std::string& found =
+        std::ranges::find(change.rows, row.id, &StandbyChange::Row::id)->driver;
+    if (!record.driver || model::is_plain_volume(*record.driver)) {
+      row.driver = {found.empty() ? std::string(model::kSnapshotVolumeDriver) : found};
+      if (found.empty()) record.driver = row.driver;
+    } else {
+      row.driver = record.driver;
+      row.driver->options.erase("from");
+    }
     draft.put(std::move(record));
   }
 

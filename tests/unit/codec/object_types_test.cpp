@@ -234,8 +234,12 @@ TEST_CASE("a standby and a change of it round-trip") {
                     true};
   survives<proto::Standby>(row);
   sample_is_full<proto::Standby>(row);
-  const StandbyChange change{
-      StandbyChange::Kind::end, StandbyChange::Job::release, {{row.id, 2}}, 3, {{5, 6}}, failure};
+  const StandbyChange change{StandbyChange::Kind::end,
+                             StandbyChange::Job::release,
+                             {{row.id, 2, "zfs"}},
+                             3,
+                             {{5, 6}},
+                             failure};
   survives<proto::StandbyChange>(change);
   sample_is_full<proto::StandbyChange>(change);
 }
