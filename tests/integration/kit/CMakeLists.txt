@@ -11,7 +11,7 @@ foreach(name kit wrong_drivers)
   skep_tier_program(release conformance_${name}_test)
 endforeach()
 add_test(NAME release.conformance.kit COMMAND conformance_kit_test)
-foreach(part right right-net loading base requests completion life restart volume create lb network
+foreach(part right right-net loading base requests completion life restart volume create snapshot lb network
     network-restart traffic rows)
   add_test(NAME release.conformance.${part} COMMAND conformance_wrong_drivers_test "[${part}]")
 endforeach()

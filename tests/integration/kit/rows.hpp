@@ -220,6 +220,19 @@ inline Group cluster_group() {
           }};
 }
 
+inline Group snapshot_group() {
+  const auto row = [](std::string fake, std::vector<std::string> must) {
+    return Row{std::move(fake), std::move(must), {}, Mode::process, /*timeout_ms=*/0};
+  };
+  return {"volume.snapshot.*",
+          {
+              row("btrfs-keeps-snapshots", {"volume.snapshot.moment"}),
+              row("btrfs-never-reverts",
+                  {"volume.snapshot.send", "volume.snapshot.bad-stream", "volume.snapshot.revert"}),
+              row("btrfs-receives-nothing", {"volume.snapshot.send", "volume.snapshot.bad-stream"}),
+          }};
+}
+
 inline Group create_group() {
   return {"volume.create.*,volume.lis*,volume.life.*,volume.secrets,volume.get.*",
           {
@@ -368,11 +381,12 @@ inline Group network_restart_group() {
 
 inline std::vector<Group> all_groups() {
   return {
-      loading_group(), base_group(),     request_group(),       completion_group(),
-      silence_group(), life_group(),     cancelled_group(),     restart_group(),
-      kill_group(),    volume_group(),   publish_group(),       cluster_group(),
-      create_group(),  balancer_group(), many_services_group(), balancer_restart_group(),
-      network_group(), traffic_group(),  tampered_group(),      network_restart_group(),
+      loading_group(),  base_group(),     request_group(),       completion_group(),
+      silence_group(),  life_group(),     cancelled_group(),     restart_group(),
+      kill_group(),     volume_group(),   publish_group(),       cluster_group(),
+      create_group(),   balancer_group(), many_services_group(), balancer_restart_group(),
+      network_group(),  traffic_group(),  tampered_group(),      network_restart_group(),
+      snapshot_group(),
   };
 }
 

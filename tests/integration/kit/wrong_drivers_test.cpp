@@ -136,6 +136,15 @@ TEST_CASE("mistakes with volumes and holders are caught", "[volume]") {
 TEST_CASE("mistakes with volume parameters are caught", "[create]") {
   check_group(create_group());
 }
+TEST_CASE("mistakes with snapshots are caught", "[snapshot]") {
+  skep::testing::need_root();
+  std::ostringstream file_systems;
+  file_systems << std::ifstream("/proc/filesystems").rdbuf();
+  if (file_systems.str().find("btrfs") == std::string::npos)
+    skep::testing::skip("needs btrfs in the kernel");
+  const Group group = snapshot_group();
+  for (const Row& row : group.rows) check_row(row, group.look);
+}
 TEST_CASE("balancer mistakes are caught", "[lb]") {
   check_group(balancer_group());
   check_group(many_services_group());
