@@ -62,10 +62,21 @@ refuses "Can't download .*/v9.9.9/" on 'Linux x86_64' 9.9.9
 publish 1.2.0
 echo more >>site/download/v1.2.0/skep-1.2.0-linux-amd64.tar.gz
 refuses "doesn't match its checksum" on 'Linux x86_64'
+publish 1.2.1 "# $(head -c 9999 /dev/urandom | base64 -w0)"
+with_full_disk() { (trap '' XFSZ && ulimit -f 4 && "$@"); }
+refuses "Can't download .*the room in" with_full_disk on 'Linux x86_64'
 expect "$before" ls -A "$folder"
 publish 1.3.0 'echo GLIBC_9 not found; exit 1'
 refuses "doesn't run on this system.*GLIBC_9" on 'Linux x86_64'
 expect '1.0.0 macos-arm64' installed
+
+# A machine without curl uses wget.
+if type -P wget >/dev/null; then
+  mkdir few
+  ln -s $(type -P cut grep gzip head install ln mkdir mktemp mv rm sh sha256sum tar wget) few
+  PATH=$work/few on 'Linux x86_64' 1.1.0-rc1
+  expect '1.1.0-rc1 linux-amd64' installed
+fi
 
 # The README offers a download exactly if there is an address, and then names that one.
 address=$(sed -n 's/^published_at=//p' "$script")
