@@ -10,6 +10,7 @@
 #include "core/rules/mounts.hpp"
 #include "daemon/agent/copies/node_copies.hpp"
 #include "daemon/agent/errors.hpp"
+#include "daemon/agent/lifecycle/steps.hpp"
 #include "daemon/base/async/spawn.hpp"
 
 namespace skep::agent {
@@ -168,6 +169,11 @@ class NodeCopies::Snapshots final : public VolumeSnapshots {
                         !volumes_.driver_set().holders_at(*owner.first)[volume].empty()};
     for (const drivers::LocalSnapshot& one : all) facts.snapshots.push_back(one.snapshot);
     co_return facts;
+  }
+
+  asio::awaitable<Result<bool>> is_unwritten(std::string volume) override {
+    SKEP_CO_TRY_ASSIGN(const FolderLook look, co_await look_at_folder(node_, volume, ""));
+    co_return !look.is_written;
   }
 
   Done take(std::map<std::string, std::string> snapshots) override {

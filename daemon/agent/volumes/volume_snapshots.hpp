@@ -33,6 +33,8 @@ class VolumeSnapshots {
 
   // The methods of this block require that exclusively() has their volumes.
   virtual boost::asio::awaitable<Result<SnapshotFacts>> facts(std::string volume) = 0;
+  // Whether a project's folder has only its upload, so that deleting it loses nothing.
+  virtual boost::asio::awaitable<Result<bool>> is_unwritten(std::string volume) = 0;
   // Snapshots the volumes at one moment. For several, that takes a short pause of their containers.
   virtual Done take(std::map<std::string, std::string> snapshots) = 0;  // by their volumes
   virtual Done remove_snapshot(std::string volume, std::string snapshot) = 0;

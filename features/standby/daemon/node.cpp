@@ -37,9 +37,8 @@ asio::awaitable<Result<std::vector<Found>>> look(api::Context& context, const Or
              "",   false,          seen.has_value()};
     if (wanted.replaces_upload && volume.mark.standby.empty() &&
         volume.labels.contains(model::kStackFolderLabel)) {
-      SKEP_CO_TRY_ASSIGN(const std::string why_taken,
-                         co_await context.copies.why_taken(wanted.name));
-      found.is_upload = why_taken.empty();
+      SKEP_CO_TRY_ASSIGN(found.is_upload,
+                         co_await context.copies.snapshots().is_unwritten(wanted.name));
     }
     for (const std::string& holder : volume.holders) {
       const auto user = context.containers.find(holder);
