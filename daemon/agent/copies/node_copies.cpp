@@ -284,12 +284,16 @@ asio::awaitable<Result<std::string>> NodeCopies::prepare_target(const VolumeCopy
     if (record.created) SKEP_CO_TRY(co_await save(record));
     auto wanted = copy.volume;
     wanted.labels.erase(kOriginMark);
+    // The archive replaces the files, and the snapshot that the volume once began with may be gone.
+    if (const auto driver = node_.volumes.driver_set().find(wanted.driver);
+        driver && (*driver)->snapshots == drivers::SnapshotSupport::sends)
+      wanted.options.erase("from");
     // A plain volume must be restored on a node without btrfs too.
     if (wanted.driver == model::kSnapshotVolumeDriver && wanted.options.empty())
       wanted.preferred_driver =
           std::exchange(wanted.driver, std::string(model::kLocalVolumeDriver));
     SKEP_CO_TRY_ASSIGN(const Volume volume, co_await node_.volumes.find_or_create(wanted));
-    if (copy.is_move && volume.options != copy.volume.options)
+    if (copy.is_move && volume.options != wanted.options)
       co_return fail(ErrorKind::conflict, "it exists there with other options: remove that first");
     may_replace = may_replace || (copy.is_move && volume.labels.contains(kSpareVolumeLabel));
   }
