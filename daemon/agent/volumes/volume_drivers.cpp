@@ -93,6 +93,8 @@ void VolumeDrivers::begin_restore(VolumeHolders found) {
     for (const std::string& container : released_early_) holders.erase(container);
     const StoredVolume* stored = table_.find(name);
     if (!stored || stored->cluster) continue;  // stopped containers use no cluster volume
+    // A standby's volume may have replaced the one of that name which a stopped container has had.
+    if (!stored->mark.standby.empty()) continue;
     StoredVolume row = *stored;
     std::ranges::set_difference(holders, row.stopped,
                                 std::inserter(row.holders, row.holders.end()));
