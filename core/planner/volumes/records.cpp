@@ -158,6 +158,7 @@ void confirm(store::Draft& draft, const Seen& seen, const VolumeRecord& assigned
   };
   row.unwritten = finds_unwritten(seen.task) &&
                   std::ranges::all_of(store::tasks_using(draft, row), finds_unwritten);
+  row.filled &= !row.unwritten;  // what was put there is only an upload
   if (!assigned.driver && is_plain_by_now(row)) {
     row.shared = false;
     row.driver.reset();

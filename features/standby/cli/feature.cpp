@@ -141,6 +141,9 @@ Status promote(const Daemon& daemon, const std::string& argument, bool force) {
   SKEP_TRY(daemon.post_without_timeout(
       path_of(set, "promote?to=" + (can_promote ? text_at(set, "/Copy/Node") : ""))));
   cli::say(name + " is starting on " + to + ". A new standby copy follows; see `skep standby ls`.");
+  for (const std::string& service : texts_at(set, "/Edited"))
+    cli::say("The copy may lack the last edits of the folders of " + service +
+             "; `skep service restart " + service + "` brings those.");
   return {};
 }
 
@@ -151,7 +154,17 @@ Result<int> convert(const Daemon& daemon, const std::string& argument) {
   const auto path = [](const std::string& volume) {
     return "/skep/v1/volumes/" + cli::url_escape(volume) + "/convert";
   };
-  for (const std::string& volume : texts_at(set, "/Unchecked")) {
+  // An unwritten folder isn't in the set yet, and would end the standby with its first write.
+  Strings volumes = texts_at(set, "/Unchecked");
+  const Strings services = texts_at(set, "/Services");
+  SKEP_TRY_ASSIGN(const Json records, daemon.get("/skep/v1/volume-records?node=" + node));
+  for (const Json& record : records) {
+    const Strings users = texts_at(record, "/Services");
+    if (cli::flag_at(record, "/Unwritten") &&
+        std::ranges::find_first_of(users, services) != users.end())
+      volumes.push_back(text_at(record, "/Name"));
+  }
+  for (const std::string& volume : volumes) {
     SKEP_TRY_ASSIGN(const Json shown,
                     daemon.on_node(node).get("/volumes/" + cli::url_escape(volume)));
     if (text_at(shown, "/Driver") == "volume-btrfs") continue;

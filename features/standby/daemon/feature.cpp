@@ -16,6 +16,7 @@
 #include "features/standby/feature.hpp"
 
 #include "core/base/time_text.hpp"
+#include "core/rules/project_folders.hpp"
 #include "daemon/agent/volumes/volume_snapshots.hpp"
 #include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/handler/lookup.hpp"
@@ -53,6 +54,7 @@ nlohmann::json describe(const store::View& view, const Set& set, model::WallTime
       {"CanPromote", promotion(view, set, now).has_value()},
       {"IsStuck", row.move_to && !check_move(view, set, row.move_to)},
       {"Unchecked", nlohmann::json::array()},
+      {"Edited", nlohmann::json::array()},
       {"Losers", nlohmann::json::array()},
       {"Copy", nullptr},
       {"Others", nlohmann::json::array()}};
@@ -67,6 +69,16 @@ nlohmann::json describe(const store::View& view, const Set& set, model::WallTime
                     {"Age", standing.age.count()}};
   }
   return json;
+}
+
+// Whether the service has project folders, and has changed since the set's copy was taken.
+bool may_lack_edits(const store::View& view, const Set& set, const std::string& name) {
+  const store::Row<model::Service> service = view.service_by_name(name);
+  const std::optional<model::StandbyCopy> copy = set.standby();
+  return service && copy && service->meta.updated_at > copy->taken_at &&
+         std::ranges::any_of(view.spec_of(*service)->task.container.mounts, [](const auto& mount) {
+           return !mount.source.empty() && !model::files_image_of(mount).empty();
+         });
 }
 
 Answer list_sets(Context& context, const Request&, Exchange&) {
@@ -85,7 +97,9 @@ Answer list_sets(Context& context, const Request&, Exchange&) {
         continue;
       nlohmann::json& json = all.emplace_back(describe(read.whole_store(), set, now));
       for (const std::string& name : set.latest().services) {
-        if (!hides(name)) json["Services"].push_back(name);
+        if (hides(name)) continue;
+        json["Services"].push_back(name);
+        if (may_lack_edits(read.whole_store(), set, name)) json["Edited"].push_back(name);
       }
       for (const auto& row : set.rows) {
         if (!sees_row(row)) continue;

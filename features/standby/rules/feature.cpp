@@ -5,6 +5,7 @@
 #include <fmt/core.h>
 
 #include "core/rules/modes.hpp"
+#include "core/rules/project_folders.hpp"
 #include "core/scheduler/groups.hpp"
 #include "core/store/volume_records.hpp"
 #include "core/store/volumes.hpp"
@@ -78,8 +79,10 @@ bool moves_data_of(const store::View& view, const model::Task& task) {
   return false;
 }
 
-// Whether the service runs, and yet nothing of it has a standby.
+// Whether the service runs, and yet nothing of it has a standby, or gets one with its first write.
 bool lacks_volumes(const store::View& view, const model::Service& service) {
+  if (std::ranges::any_of(view.spec_of(service)->task.container.mounts, &model::is_observed))
+    return false;
   bool runs = false;
   view.each_task_of_service(service.id, [&](const auto& task) {
     runs |= task->status.state == model::TaskState::running;

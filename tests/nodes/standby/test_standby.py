@@ -120,24 +120,30 @@ def test_a_drain_stops_nothing_while_another_container_keeps_the_volume_and_a_ro
     node1.skep("service rm held")
 
 
-def deploy_with_folder(stack, folder):
-    """Returns the nodes of the live volume and of the copy."""
-    (folder / "files").mkdir()
+def deploy_with_folder(stack, folder, period="5s"):
+    (folder / "files").mkdir(exist_ok=True)
     (folder / "files/uploaded").write_text("uploaded")
+    labels = {"skep.backup": "pause"} | ({"skep.standby": period} if period else {})
     (folder / "compose.yaml").write_text(json.dumps({"volumes": {"data": None}, "services": {"app": {
         "image": BUSYBOX, "command": "sleep 1d", "stop_signal": "KILL", "volumes": ["./files:/files", "data:/data"],
-        "deploy": {"labels": {"skep.standby": "5s", "skep.backup": "pause"}, "placement": {"constraints": ["node.role==worker"]}}}}}))
+        "deploy": {"labels": labels, "placement": {"constraints": ["node.role==worker"]}}}}}))
     node1.skep("stack deploy -c compose.yaml", stack, cwd=folder)
-    return places(f"{stack}_app")
 
 
 @pytest.mark.endurance
 def test_a_project_folder_that_is_first_written_after_a_switch_replaces_its_old_upload(tmp_path):
-    first, second = deploy_with_folder("late", tmp_path)
+    deploy_with_folder("late", tmp_path, period=None)
+    deploy_with_folder("late", tmp_path)
+    eventually(lambda: standby("late_app")["State"], "unconverted")
+    node1.skep("standby convert late_app")
+    node1.skep("stack deploy --refill ./files -c compose.yaml late", cwd=tmp_path)
+    first, second = places("late_app")
     node1.skep("standby switch late_app")
     inside("late_app", "echo written >/files/written")
     eventually(lambda: len(standby("late_app")["Volumes"]), 2)
     assert places("late_app") == (second, first)
+    first.restart()  # it has a stopped container from before the folder became a copy
+    places("late_app")
     node1.skep("standby switch late_app")
     assert inside("late_app", "cat /files/written /files/uploaded") == "written\nuploaded"
     node1.skep("stack rm late")
@@ -165,7 +171,8 @@ def test_a_backup_reads_a_snapshot_and_pauses_for_less_than_a_second(tmp_path):
 @needs("restic")
 def test_neither_a_restore_onto_the_standby_nor_an_unwritten_folder_holds_up_a_promotion(tmp_path):
     Repository(tmp_path / "repository").init()
-    first, second = deploy_with_folder("cut", tmp_path)
+    deploy_with_folder("cut", tmp_path)
+    first, second = places("cut_app")
     inside("cut_app", "echo written >/files/written")
     eventually(lambda: len(standby("cut_app")["Volumes"]), 2)
     back_up()
@@ -184,6 +191,37 @@ def test_neither_a_restore_onto_the_standby_nor_an_unwritten_folder_holds_up_a_p
     eventually(lambda: len(standby("cut_app")["Volumes"]), 2)
     assert places("cut_app") == (second, first)
     node1.skep("stack rm cut")
+
+
+@pytest.mark.endurance
+def test_a_folders_first_write_just_before_a_crash_is_not_replaced_by_the_next_copy(tmp_path):
+    deploy_with_folder("rash", tmp_path)
+    first, _ = places("rash_app")
+    first.playground("cut")
+    first.exec(first.container("rash_app"), "echo precious >/files/first; sync")
+    first.playground("crash")
+    eventually(lambda: node1.skep("standby promote -f rash_app"))
+    inside("rash_app", "echo second >/files/second")
+    eventually(lambda: len(standby("rash_app")["Volumes"]), 2)
+    first.playground("start")
+    eventually(lambda: node1.skep("status", check=False), Matching(f"runs without the files that it wrote on {first}"))
+    eventually(lambda: standby("rash_app")["Problem"], Matching("other data|another volume"))
+    (folder,) = volumes_on(first, "rash_files")
+    assert read_volume(first, folder, "cat /data/first") == "precious"
+    node1.skep("stack rm rash")
+
+
+@pytest.mark.endurance
+def test_a_volume_that_was_made_from_a_snapshot_is_moved_without_that():
+    serve("origin")
+    first, second = places("origin")
+    inside("origin", "echo rescued >/data/file")
+    await_copy("origin")
+    eventually(lambda: node1.skep(f"--node {second} volume create -d volume-btrfs rescued -o",
+                                  "from=origin_data@" + second.get("/volumes/origin_data")["Status"]["Snapshots"][-1]))
+    node1.skep(f"volume move --node {second} rescued", node1)
+    assert read_volume(node1, "rescued", "cat /data/file") == "rescued"
+    node1.skep("service rm origin")
 
 
 @pytest.mark.endurance
