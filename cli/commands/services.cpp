@@ -445,7 +445,13 @@ void add_changing(const Command& group, const Daemon& daemon) {
 
   group.command("rm", "Remove one or more services", "SERVICE [SERVICE...]")
       .alias("remove")
-      .run([&](const Strings& names) { return remove_each(daemon, "/services", names); });
+      .run([&](const Strings& names) {
+        return request_each(names, [&](const std::string& name) {
+          const Result<Json> answer = daemon.del("/services/" + url_escape(name));
+          if (answer) print_warnings_of(*answer);
+          return answer;
+        });
+      });
 }
 
 }  // namespace

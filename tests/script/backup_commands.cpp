@@ -4,7 +4,7 @@
 //   nodes N                           must come first
 //   deploy NAME KEY=VALUE...          creates or replaces a service, which is its own stack. Keys: a
 //                                     kind of mount with the volume's name, replicas (or `global`),
-//                                     constraint, restart, and any label that begins with "skep.".
+//                                     constraint, restart, network, and any label that begins with "skep.".
 //                                     `stack` names its owner, which also owns a later `config`
 //   key STACK                         adds a user who may deploy that stack
 //   rm-config NAME                    removes a config
@@ -175,6 +175,9 @@ class BackupScript {
         }));
         spec.task.container.configs.push_back(
             {view().by_name<model::Config>(value)->id.str(), value, "/" + value});
+      } else if (key == "network") {
+        if (!view().network_by_name(value)) SKEP_TRY(world().add_network({.name = value}));
+        spec.task.networks.push_back({view().network_by_name(value)->id.str()});
       } else if (key.starts_with("skep.")) {
         spec.labels[key] = value;
       } else {

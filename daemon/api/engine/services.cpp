@@ -223,8 +223,10 @@ Answer remove_service(Context& context, const Request& request, Exchange&) {
                      find_service(*store, request.parameter("id")));
   SKEP_CO_TRY(model::may_manage(request.principal, service->name));
   const manager::RemoveService remove{service->id};
+  std::vector<std::string> warnings;
+  warn_of_heirs(*store, *store->spec_of(*service), warnings);
   SKEP_CO_TRY(co_await api::write(context, remove));
-  co_return Response::empty(200);
+  co_return warnings.empty() ? Response::empty(200) : Response::json(with_warnings("{}", warnings));
 }
 
 }  // namespace

@@ -12,6 +12,7 @@
 #include "core/rules/features.hpp"
 #include "core/rules/host_grants.hpp"
 #include "core/rules/image_reference.hpp"
+#include "core/rules/inheritance.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/log_drivers.hpp"
 #include "core/rules/project_folders.hpp"
@@ -203,6 +204,20 @@ void warn_of_kept_labels(const model::ServiceSpec& previous, const model::Servic
   if (!names.empty())
     warnings.push_back("the rollback doesn't take back what protects " + previous.name + " (" +
                        names + "); change that with a deploy or `skep service update`");
+}
+
+void warn_of_heirs(const store::View& after, const model::ServiceSpec& removed,
+                   std::vector<std::string>& warnings) {
+  std::set<std::string> heirs;
+  for (const model::FeatureLabel* label : model::feature_labels_in(removed.labels)) {
+    for (const auto& service : after.tagged<model::Service>(store::label_tag(label->name))) {
+      if (model::inherits_protection(*after.spec_of(*service), removed))
+        heirs.insert(service->name);
+    }
+  }
+  for (const std::string& heir : heirs)
+    warnings.push_back(heir + " is no longer protected by the rules of " + removed.name +
+                       "; give it rules of its own, or remove it too");
 }
 
 std::vector<std::string> rollback_warnings(const model::ServiceSpec& present,

@@ -48,6 +48,10 @@ Status keep_data_settings(model::ServiceSpec& spec, const model::ServiceSpec& be
 void warn_of_kept_labels(const model::ServiceSpec& previous, const model::ServiceSpec& amended,
                          std::vector<std::string>& warnings);
 
+// Appends a warning for each service of `after` that loses a protection with the service `removed`.
+void warn_of_heirs(const store::View& after, const model::ServiceSpec& removed,
+                   std::vector<std::string>& warnings);
+
 // Returns warnings about kept labels, and data that tasks may lose, in a rollback from `present` to `previous`.
 std::vector<std::string> rollback_warnings(const model::ServiceSpec& present,
                                            model::ServiceSpec previous);

@@ -16,6 +16,7 @@
 #include "core/rules/constraint.hpp"
 #include "core/rules/files.hpp"
 #include "core/rules/image_reference.hpp"
+#include "core/rules/inheritance.hpp"
 #include "core/rules/networks.hpp"
 #include "core/rules/system_objects.hpp"
 
@@ -103,8 +104,14 @@ void RestoreObjects::rewrite_constraint(const std::string& service, std::string&
 model::ServiceSpec RestoreObjects::spec_for(const model::Service& service) {
   // A canary's spec was only on trial, and one that waited for a dependency had not run yet.
   const auto former = restore_.saved.spec({service.id, service.previous_spec_version});
-  model::ServiceSpec spec =
-      former && model::keeps_old_version(service) ? *former : *restore_.saved.spec_of(service);
+  const store::Row<model::ServiceSpec> newest = restore_.saved.spec_of(service);
+  model::ServiceSpec spec = *newest;
+  if (former && model::keeps_old_version(service)) {
+    spec = *former;
+    model::amend_rollback({newest.get(), 1}, {&spec, 1});
+    plan_.note("an update of service " + spec.name +
+               " was waiting when the backup was made, so it gets the version from before");
+  }
   if (spec.task.placement) {
     for (std::string& text : spec.task.placement->constraints) rewrite_constraint(spec.name, text);
   }
@@ -207,6 +214,34 @@ void RestoreObjects::add_images() {
   std::ranges::stable_sort(plan_.images, {}, &model::StoredImage::replaced);
 }
 
+void RestoreObjects::leave_out_unprotected() {
+  std::set<std::string> restored;
+  for (const model::StackChange& change : plan_.stacks) {
+    for (const model::ServiceSpec& spec : change.services) restored.insert(spec.name);
+  }
+  std::vector<model::ServiceSpec> missing;
+  restore_.saved.each_service([&](const store::Row<model::Service>& service) {
+    const store::Row<model::ServiceSpec> spec = restore_.saved.spec_of(*service);
+    if (!restored.contains(spec->name) && !restore_.view.service_by_name(spec->name) &&
+        !model::feature_labels_in(spec->labels).empty())
+      missing.push_back(*spec);
+  });
+  while (!missing.empty()) {
+    const model::ServiceSpec outer = std::move(missing.back());
+    missing.pop_back();
+    for (model::StackChange& change : plan_.stacks) {
+      std::erase_if(change.services, [&](const model::ServiceSpec& heir) {
+        if (!model::inherits_protection(heir, outer)) return false;
+        plan_.leave_out("service " + heir.name + ": it is protected by the rules of service " +
+                        outer.name + "; restore or deploy that first");
+        missing.push_back(heir);
+        return true;
+      });
+    }
+  }
+  std::erase_if(plan_.stacks, [](const auto& change) { return change.services.empty(); });
+}
+
 void RestoreObjects::finish(model::IdSource& ids) {
   add_missing<model::Network>(plan_.networks);
   // An automatic subnet must not take the range that a later network asks for.
@@ -243,6 +278,7 @@ void RestoreObjects::finish(model::IdSource& ids) {
         change.stack.empty() ? "service " + change.services[0].name : "stack " + change.stack,
         requests::change_stack(draft, change, ids));
   });
+  leave_out_unprotected();
 }
 
 }  // namespace skep::backup

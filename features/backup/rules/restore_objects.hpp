@@ -40,6 +40,8 @@ class RestoreObjects {
   template <class Object>
   void add_missing(std::vector<decltype(Object::spec)>& specs);
   void add_images();
+  // Leaves out each service that would be open without one that this cluster will lack.
+  void leave_out_unprotected();
 
   const Restore& restore_;
   const Substitutes& substitutes_;

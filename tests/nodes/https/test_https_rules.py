@@ -338,6 +338,14 @@ def test_a_rollback_that_removes_a_service_keeps_the_password_that_it_gave_anoth
     assert "loses its rule skep.https.users@" in deploy("shop", api=api)
 
 
+def test_removing_the_service_whose_password_protects_another_gets_a_warning(sites, users):
+    api, web = site("api", "shop.test:8000/api"), site("web", "shop.test:8000", rules={"users": "users"}, secrets=["users"])
+    deploy("shop", secrets=users, api=api, web=web)
+    assert "shop_api is no longer protected by the rules of shop_web" in node1.skep("service rm shop_web", stderr=subprocess.STDOUT)
+    deploy("shop", secrets=users, api=api, web=web)
+    assert "shop_api is no longer protected" in deploy("shop", flags="--prune", api=api)
+
+
 def test_a_protected_site_is_never_served_without_its_password(sites, users):
     def visit_for_ever():
         return Visitor(sites, "shop.test", lasting=False)
