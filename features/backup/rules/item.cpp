@@ -120,6 +120,13 @@ std::vector<Holder> holders_of(const store::View& view, const VolumeRecord& row)
           {claim->service, claim->slot, is_named_after_node(view, *claim) ? "" : name});
     }
   }
+  // An unwritten project folder has no claims, but its replicas must find it after a restore.
+  for (const auto& task :
+       row.unwritten ? store::tasks_using(view, row) : std::vector<store::Row<model::Task>>()) {
+    const Holder holder{task->service_name, task->slot.number, row.name};
+    if (task->wanted() && !task->slot.node && std::ranges::count(holders, holder) == 0)
+      holders.push_back(holder);
+  }
   return holders;
 }
 

@@ -12,6 +12,7 @@
 #include "core/requests/stack_requests.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/mounts.hpp"
+#include "core/rules/project_folders.hpp"
 #include "core/rules/volume_devices.hpp"
 #include "core/scheduler/groups.hpp"
 #include "core/store/volume_records.hpp"
@@ -95,8 +96,31 @@ class RestorePlanner {
   bool is_wanted(const Item& item) const {
     if (!wish_.volume.empty())
       return wish_.volume == item.name || wish_.volume == item.name + "@" + item.hostname;
-    return wish_.is_whole() ||
-           std::ranges::count(item.mounts, wish_.stack, &ServiceMount::stack) > 0;
+    // The record also has former mounts, which count only if the data is no other stack's.
+    const std::string owner = owner_of(item);
+    return wish_.is_whole() || std::ranges::any_of(item.mounts, [&](const ServiceMount& mount) {
+             return mount.stack == wish_.stack &&
+                    (owner.empty() || owner == wish_.stack || is_still_mounted(saved_, mount));
+           });
+  }
+
+  // Whether the restore of one stack must leave the item alone, because it isn't that stack's own, and
+  // others have it in this cluster. Then says so. `node` is where it would go.
+  bool is_left_to_others(const Item& item, model::NodeId node) {
+    if (wish_.stack.empty() || owner_of(item) == wish_.stack) return false;
+    const store::Row<model::VolumeRecord> row = view_.get(model::record_id(node, item.name));
+    const std::string advice = "; to restore it, use --volume " + item.name;
+    if (row && !row->owner.empty() && row->owner != wish_.stack) {
+      plan_.note(item.title() + " belongs to stack " + row->owner + ", and stays as it is" +
+                 advice);
+      return true;
+    }
+    for (const ServiceMount& mount : row ? row->mounts : item.mounts) {
+      if (mount.stack == wish_.stack || !is_still_mounted(view_, mount)) continue;
+      plan_.leave_out(item.title() + ": service " + mount.service + " mounts it too" + advice);
+      return true;
+    }
+    return false;
   }
 
   // A Compose file names its volumes without the prefix that their stack adds.
@@ -141,6 +165,17 @@ class RestorePlanner {
     for (const Holder& one : item.holders) {
       const auto claim = view_.get(id_of_claim(one.service, one.slot, one.claimed));
       if (claim && claim->node) return claim->node;
+    }
+    // An unwritten project folder has no claim, and goes where its replica's other volumes are.
+    for (const Holder& one : item.holders) {
+      const auto mount = std::ranges::find(item.mounts, one.service, &ServiceMount::service);
+      const auto spec = mount == item.mounts.end() ? nullptr : service_of(*mount).second;
+      const model::Mount* own = spec ? store::mount_in(*spec, *mount) : nullptr;
+      if (!own || !model::is_observed(*own)) continue;
+      for (const auto& claim :
+           store::slot_claims(view_, {.service_name = one.service, .slot = one.slot})) {
+        if (claim->node && is_in_use(view_, *claim)) return claim->node;
+      }
     }
     return item.node;
   }
@@ -274,6 +309,10 @@ class RestorePlanner {
       return leave_out("create it with `skep volume create`, and repeat this command");
     if (item.kind != Item::Kind::cluster && is_cluster_volume)
       return leave_out("a cluster volume has its name now; choose another with --as");
+    if (is_cluster_volume && is_left_to_others(item, {})) {
+      used_as_it_is_[index] = nullptr;
+      return;
+    }
     if (is_cluster_volume) {
       targets_[index] = {.entry = index, .name = item.name};
       return;
@@ -285,6 +324,11 @@ class RestorePlanner {
     if (!node) return leave_out(is_share ? "no node is ready" : substitutes_.advice(home_of(item)));
     Target target = target_on(index, *node);
     if (const Status own = check_owner(target, item); !own) return leave_out(own.error().message);
+    if (is_left_to_others(item, node->id)) {
+      if (is_share || view_.get(model::record_id(node->id, item.name)))
+        used_as_it_is_[index] = node;
+      return;
+    }
     if (const std::string inner = foreign_data_in(target, item); !inner.empty())
       return leave_out(
           "that would also replace " + inner +
@@ -504,6 +548,13 @@ class RestorePlanner {
     const auto is_current = [&](const Holder& one) {
       return one.service == spec.name && has_slot(service, spec, one.slot);
     };
+    if (const auto kept = used_as_it_is_.find(index); kept != used_as_it_is_.end()) {
+      for (const Holder& one : item.holders) {
+        if (one.service == spec.name && !one.claimed.empty())
+          add_claim(spec.name, one.slot, one.claimed, *kept->second);
+      }
+      return "";
+    }
     const bool is_global = model::is_global(spec.mode);
     const bool is_held = std::ranges::any_of(item.holders, is_current);
     const bool is_needed = is_held || item.kind != Item::Kind::local || item.reported_shared ||
@@ -699,6 +750,8 @@ class RestorePlanner {
   RestorePlan plan_;
   RestoreObjects objects_;
   std::map<size_t, Target> targets_;  // by entry
+  std::map<size_t, NodeRow>
+      used_as_it_is_;  // others' entries that exist, each with its node if any
   std::set<size_t> tried_;
   std::set<size_t> surplus_;  // the entries whose node takes another copy of the same name
   std::set<std::pair<model::NodeId, std::string>> taken_;

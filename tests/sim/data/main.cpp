@@ -193,7 +193,13 @@ class Day {
              (view().node(task.node)->is_drained() ||
               (folder != machines_.disks.end() && !folder->second.empty()));
     };
+    // A restore's folder is other data even if it has only the upload.
+    const auto is_restored = [&](const auto& one) {
+      return one.first.name == place.name && one.first.node != place.node &&
+             one.second >= task.meta.created_at;
+    };
     return !std::ranges::includes(machines_.disks[place], promised) ||
+           std::ranges::any_of(filled_at_, is_restored) ||
            std::ranges::any_of(view().tasks_of_slot(task.service, task.slot), stays);
   }
 
