@@ -45,7 +45,7 @@ constexpr size_t kVolumeLabelsBytesMax = 16 << 10;
 constexpr size_t kPausesMax = 500, kNotesMax = 100;
 
 // Runs `command` with the shell of its task's container.
-Status run_command(const cli::Daemon& daemon, const Command& command) {
+Status run_command(const cli::Daemon& daemon, const Command& command, cli::Deadline deadline) {
   const Json exec = {
       {"Cmd", {"sh", "-c", command.text}}, {"AttachStdout", true}, {"AttachStderr", true}};
   SKEP_TRY_ASSIGN(const Json made,
@@ -54,7 +54,7 @@ Status run_command(const cli::Daemon& daemon, const Command& command) {
   SKEP_TRY_ASSIGN(cli::Connection connection, cli::hijack(daemon, path + "/start", "{}"));
   std::string output;
   cli::FramedStream frames;
-  for (const cli::Deadline deadline = cli::deadline_after(kCommandTimeMax);;) {
+  while (true) {
     SKEP_TRY(frames.feed(std::exchange(connection.received(), ""),
                          [&](cli::OutputStream, std::string_view bytes) { output += bytes; }));
     output.erase(0, output.size() - std::min(output.size(), kCommandOutputBytes));
@@ -70,7 +70,7 @@ Status run_command(const cli::Daemon& daemon, const Command& command) {
   if (code == 0) return {};
   // The output may hold secrets, so it isn't part of the failure, which every role can read.
   for (const std::string& line : model::split(output, '\n')) {
-    if (!line.empty()) tell(line);
+    if (!line.empty()) tell("  | " + line);
   }
   return fail(ErrorKind::unavailable, "its command exited with " + cli::compact(code));
 }
@@ -175,13 +175,26 @@ class BackupRun {
     outcomes_[reading.step.item.key()] = {.why = why};
   }
 
+  // A stack whose commands hang delays the others' backup by one time limit, not by one for each task.
+  Status run_unless_hanging(const Item& item, const Command& command) {
+    const model::ServiceMount& user = item.mounts.at(0);
+    const std::string& stack = user.stack.empty() ? user.service : user.stack;
+    if (hanging_.contains(stack))
+      return fail(ErrorKind::deadline,
+                  "another command of " + stack + " didn't end within an hour");
+    const cli::Deadline limit = cli::deadline_after(kCommandTimeMax);
+    const Status ran = run_command(work_.daemon, command, limit);
+    if (!ran && Clock::now() >= limit) hanging_.insert(stack);
+    return ran;
+  }
+
   Status run_commands(Reading& reading) {
     const Step& step = reading.step;
     if (!step.obstacle.empty()) return fail(ErrorKind::unavailable, step.obstacle);
     for (const Command& command : step.commands) {
       tell_progress(step.item.title() + ": running its command");
       const auto [known, is_new] = commands_.try_emplace(command);
-      if (is_new) known->second = {run_command(work_.daemon, command), cli::now()};
+      if (is_new) known->second = {run_unless_hanging(step.item, command), cli::now()};
       reading.copy.dumped_at = known->second.second;
       if (const Status& ran = known->second.first; !ran) return ran;
     }
@@ -580,6 +593,7 @@ class BackupRun {
   Outcomes outcomes_;
   // Each command runs once, even if its task has several volumes. The time is that of its end.
   std::map<Command, std::pair<Status, model::WallTime>> commands_;
+  std::set<std::string> hanging_;  // stacks, and services that have none
   std::map<std::vector<std::string>, cli::Deadline> start_limits_;  // by the services waited for
   std::map<model::NodeId, model::Nanoseconds> waited_;
   std::map<std::string, model::Nanoseconds> pauses_;  // by service
