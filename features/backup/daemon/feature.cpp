@@ -13,6 +13,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "features/backup/feature.hpp"
 
+#include "core/rules/local_volumes.hpp"
 #include "daemon/api/metrics/exposition.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/clock.hpp"
@@ -62,7 +63,16 @@ Result<api::List> select_coverage(const store::View& store, const api::Request&)
   for (const model::BackupCopy& copy : store.cluster()->backups.copies) copies[copy.key] = copy;
   return api::list_of(holdings(store), [&store, copies](const Holding& holding) mutable {
     const Item& item = holding.item;
-    const model::BackupCopy& copy = copies[item.key()];
+    const store::Row<model::VolumeClaim> claim =
+        item.holders.empty() ? nullptr
+                             : store.get(model::claim_id({.service_name = item.holders[0].service,
+                                                          .slot = item.holders[0].slot},
+                                                         item.name));
+    // A volume that has moved since was saved on its former node.
+    Item former = item;
+    for (const auto& node : store.nodes_by_name(claim ? claim->former_hostname : ""))
+      former.node = node->id;
+    const model::BackupCopy& copy = copies[copies[item.key()].time ? item.key() : former.key()];
     const auto has_command = [&](const model::ServiceMount& mount) {
       return !choice_of(mount, item.name).command.empty();
     };
