@@ -146,10 +146,17 @@ class StackSwitch {
   // Until a service names an uploaded folder, another deploy may remove it as unused. The client
   // answers this error with a new upload. A dry run uploads nothing, and so names no digest.
   Status check_uploads() const {
+    std::set<std::string>
+        named;  // a scoped user doesn't see those that an administrator has uploaded
+    for (const auto& [name, service] : read_stack(draft_, change_.stack).services) {
+      for (std::string& image : images_of(*draft_.spec_of(*service)))
+        named.insert(std::move(image));
+    }
     for (const model::ServiceSpec& spec : change_.services) {
       for (const model::Mount& mount : spec.task.container.mounts) {
         const std::string image = model::files_image_of(mount);
-        if (image.find('@') != image.npos && !find_stored_image(draft_.cluster()->images, image))
+        if (image.find('@') != image.npos && !named.contains(image) &&
+            !find_stored_image(draft_.cluster()->images, image))
           return fail(ErrorKind::not_found, "the managers don't have the uploaded files for " +
                                                 mount.target + " of service " + spec.name);
       }

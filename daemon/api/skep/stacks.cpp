@@ -9,6 +9,7 @@
 
 #include "core/base/time_text.hpp"
 #include "core/model/stack.hpp"
+#include "core/requests/image_requests.hpp"
 #include "core/requests/stack_requests.hpp"
 #include "core/requests/stack_rights.hpp"
 #include "core/rules/files.hpp"
@@ -145,6 +146,23 @@ bool has_same_data(const model::ServiceSpec& one, const model::ServiceSpec& othe
   return false;
 }
 
+// A folder's upload is named after its files, but its digest also depends on their times. So a lesser
+// user's upload of the same files would restart the service. Keeps an administrator's upload instead.
+void keep_trusted_uploads(const model::Cluster& cluster, const model::ServiceSpec& before,
+                          model::ServiceSpec& spec) {
+  const auto name_in = [](const std::string& image) { return image.substr(0, image.find('@')); };
+  for (const model::Mount& old : before.task.container.mounts) {
+    const std::string image = model::files_image_of(old);
+    const model::StoredImage* stored =
+        image.empty() ? nullptr : requests::find_stored_image(cluster.images, image);
+    if (!stored || !stored->owner.empty()) continue;
+    for (model::Mount& mount : spec.task.container.mounts) {
+      if (name_in(model::files_image_of(mount)) == name_in(image))
+        mount.volume->labels[model::kStackFilesLabel] = image;
+    }
+  }
+}
+
 // Completes `spec` with what a Compose file can't know about the running service, such as its
 // replica count. `before` is the stored spec, or null. If the two are then equivalent, sets `spec`
 // to `*before`, so that the deploy leaves the service unchanged.
@@ -212,7 +230,11 @@ Result<StackPreview> preview_change(const store::View& store, const Asker& asker
   for (const auto& one : change.networks) changes += change_json("network", one.name, "create");
   for (const auto& one : change.configs) changes += change_json("config", one.name, "create");
   for (const auto& one : change.secrets) changes += change_json("secret", one.name, "create");
-  for (const std::string& name : change.removed) changes += change_json("service", name, "remove");
+  for (const std::string& name : change.removed) {
+    changes += change_json("service", name, "remove");
+    if (const auto service = store.service_by_name(name))
+      warn_of_heirs(draft, *store.spec_of(*service), warnings);
+  }
   bool switches = !change.removed.empty();
   for (const model::ServiceSpec& spec : change.services) {
     const model::Service& service = *after.services.at(spec.name);
@@ -256,6 +278,8 @@ Result<StackPreview> preview_deploy(const store::View& store, const Asker& asker
   for (model::ServiceSpec& spec : change.services) {
     const auto present = others.extract(spec.name);
     const auto before = present ? store.spec_of(*present.mapped()) : nullptr;
+    if (before && asker.principal.role != Role::admin)
+      keep_trusted_uploads(*asker.whole.cluster(), *before, spec);
     const Status settled = settle_in_stack(store, deploy, before.get(), spec, warnings);
     if (!settled) return fail(settled.error().within("service " + spec.name));
   }

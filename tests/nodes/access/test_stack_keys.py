@@ -5,7 +5,9 @@ SPDX-License-Identifier: Apache-2.0
 import contextlib
 import http.client
 import json
+import os
 import re
+import shutil
 import ssl
 import urllib.parse
 from subprocess import STDOUT
@@ -352,6 +354,22 @@ def test_an_administrator_hands_a_filled_volume_to_the_stack(vault):
     node1.pipeline(f"tar --zstd -C {WORK}/large -c . | skep volume restore shop_large -")
     deploy(with_volume("large"))
     assert ci("exec shop_app cat /data/given") == "handed over"
+    deploy(stack_file("shop"))
+
+
+@pytest.mark.endurance
+def test_a_key_keeps_the_folder_that_an_administrator_has_uploaded(vault):
+    """The key's checkout has the same files with other times, and then lacks them."""
+    file = stack_file("shop", volumes=["./seed:/seed"])
+    (WORK / "seed").mkdir()
+    (WORK / "seed/rows").write_text("uploaded")
+    deploy_as_admin("shop", file)
+    task = node1.running("shop_app")[0]["ID"]
+    os.utime(WORK / "seed/rows", (1, 1))
+    deploy(file)
+    shutil.rmtree(WORK / "seed")
+    deploy(file)
+    assert node1.running("shop_app")[0]["ID"] == task
     deploy(stack_file("shop"))
 
 
