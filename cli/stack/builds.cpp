@@ -212,8 +212,13 @@ struct PlatformBuilds {
     const os::Command command{.arguments = words, .output = pipe.writer.get()};
     SKEP_TRY_ASSIGN(os::Child child, os::spawn(command));
     pipe.writer.reset();
-    SKEP_TRY_ASSIGN(const PlatformImage image, files.read_archive(pipe.reader.get()));
-    if (child.wait() != 0) return fail(ErrorKind::precondition, builder.name + " can't save it");
+    const Result<PlatformImage> image = files.read_archive(pipe.reader.get());
+    // A builder that fails leaves a broken archive, and has said why.
+    const bool may_be_its_fault = image || image.error().kind == ErrorKind::invalid;
+    pipe.reader.reset();
+    if (may_be_its_fault && child.wait() != 0)
+      return fail(ErrorKind::precondition, builder.name + " can't save it" +
+                                               (image ? "" : " (" + image.error().message + ")"));
     return image;
   }
 };

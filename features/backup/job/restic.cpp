@@ -64,7 +64,12 @@ Error restic_failure(const std::string& errors) {
   }
   // An SFTP server has only this one code for a full disk.
   if (has("SSH_FX_FAILURE")) reason += "; if its disk is full, make room with `skep backup rm`";
-  if (has("verification failed")) reason += "; run `skep backup check --read-data`";
+  if (has("Host key verification failed"))
+    reason += "; pass --known-hosts with a file that has the output of `ssh-keyscan HOST`";
+  else if (has("Permission denied (publickey"))
+    reason += "; pass --ssh-key with a private key that the server accepts";
+  else if (has("verification failed"))
+    reason += "; run `skep backup check --read-data`";
   return {ErrorKind::unavailable,
           reason.empty() ? "restic gave no answer" : "restic says: " + model::printable(reason)};
 }

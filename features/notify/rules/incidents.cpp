@@ -42,7 +42,8 @@ std::string key_of(const status::Subject& subject, std::string_view topic) {
 
 std::string command_for(const status::Problem& problem) {
   if (!problem.command.empty()) return problem.command;
-  if (problem.topic != status::kTasksTopic && problem.check != status::Check::updates)
+  if (problem.subject.name.empty() ||
+      (problem.topic != status::kTasksTopic && problem.check != status::Check::updates))
     return "skep status";
   return (problem.task ? "skep service logs " : "skep service ps --no-trunc ") +
          problem.subject.name;
