@@ -215,7 +215,7 @@ struct PlatformBuilds {
     const Result<PlatformImage> image = files.read_archive(pipe.reader.get());
     // A builder that fails leaves a broken archive, and has said why.
     const bool may_be_its_fault = image || image.error().kind == ErrorKind::invalid;
-    pipe.reader.reset();
+    if (!image) pipe.reader.reset();  // or the builder could wait for ever
     if (may_be_its_fault && child.wait() != 0)
       return fail(ErrorKind::precondition, builder.name + " can't save it" +
                                                (image ? "" : " (" + image.error().message + ")"));
