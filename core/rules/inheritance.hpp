@@ -7,12 +7,15 @@
 
 namespace skep::model {
 
-// Whether `heir` would lose a protection without the service `outer`. That is so if a rollback which
-// removes `outer` would have to amend it.
-inline bool inherits_protection(const ServiceSpec& heir, const ServiceSpec& outer) {
-  ServiceSpec alone = heir;
-  amend_rollback({&outer, 1}, {&alone, 1});
-  return heir.name != outer.name && alone.labels != heir.labels;
+// Whether `heir` loses a protection if the service `outer` is removed, or gets the spec `successor` if that
+// isn't null. That is so if a rollback to such a state would have to amend `heir`.
+inline bool inherits_protection(const ServiceSpec& heir, const ServiceSpec& outer,
+                                const ServiceSpec* successor = nullptr) {
+  if (heir.name == outer.name || (successor && successor->labels == outer.labels)) return false;
+  std::vector<ServiceSpec> after = {heir};
+  if (successor) after.push_back(*successor);
+  amend_rollback({&outer, 1}, after);
+  return after.front().labels != heir.labels;
 }
 
 }  // namespace skep::model

@@ -79,6 +79,7 @@ void fields(auto& field, Is<Item> auto& value) {
 void fields(auto& field, Is<Command> auto& value) {
   field("Task", value.task);
   field("Text", value.text);
+  field("Owner", value.owner);
 }
 
 void fields(auto& field, Is<Step> auto& value) {

@@ -16,7 +16,6 @@
 #include "cli/values.hpp"
 #include "core/base/printable.hpp"
 #include "core/base/text.hpp"
-#include "core/model/stack.hpp"
 #include "core/rules/image_reference.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "features/backup/job/repository.hpp"
@@ -235,10 +234,6 @@ class RestoreRun {
     if (!site->exists()) {
       like.update({{"Driver", target.driver.name}, {"DriverOpts", target.driver.options}});
       like["Labels"].update(Json(target.labels));
-      // As if the stack's task had made it (TaskSpec::guarded_volumes).
-      const Item& item = merge_.manifest.entries.at(target.entry).item;
-      if (item.name == target.name && !item.mounts.empty() && !item.mounts.front().stack.empty())
-        like["Labels"][model::kStackLabel] = item.mounts.front().stack;
     }
     refill.query += "&like=" + cli::url_escape(cli::compact(like));
     if (target.is_file) refill.query += "&file=1";

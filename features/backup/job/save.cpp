@@ -176,9 +176,8 @@ class BackupRun {
   }
 
   // A stack whose commands hang delays the others' backup by one time limit, not by one for each task.
-  Status run_unless_hanging(const Item& item, const Command& command) {
-    const model::ServiceMount& user = item.mounts.at(0);
-    const std::string& stack = user.stack.empty() ? user.service : user.stack;
+  Status run_unless_hanging(const Command& command) {
+    const std::string& stack = command.owner;
     if (hanging_.contains(stack))
       return fail(ErrorKind::deadline,
                   "another command of " + stack + " didn't end within an hour");
@@ -194,7 +193,7 @@ class BackupRun {
     for (const Command& command : step.commands) {
       tell_progress(step.item.title() + ": running its command");
       const auto [known, is_new] = commands_.try_emplace(command);
-      if (is_new) known->second = {run_unless_hanging(step.item, command), cli::now()};
+      if (is_new) known->second = {run_unless_hanging(command), cli::now()};
       reading.copy.dumped_at = known->second.second;
       if (const Status& ran = known->second.first; !ran) return ran;
     }

@@ -105,6 +105,26 @@ void add_holders_by_name(const store::View& view, const VolumeRecord& row,
   for (const uint64_t slot : slots) holders.push_back({mount.service, slot});
 }
 
+// An unwritten project folder has no claims. It is held by the replicas that run with it, and by a
+// stopped one whose other volumes are on its node.
+void add_holders_of_folder(const store::View& view, const VolumeRecord& row,
+                           std::vector<Holder>& holders) {
+  const auto add = [&](const std::string& service, uint64_t slot) {
+    const Holder holder{service, slot, row.name};
+    if (std::ranges::count(holders, holder) == 0) holders.push_back(holder);
+  };
+  for (const store::Row<model::Task>& task : store::tasks_using(view, row)) {
+    if (task->wanted() && !task->slot.node) add(task->service_name, task->slot.number);
+  }
+  for (const ServiceMount& mount : row.mounts) {
+    const auto claims =
+        store::slot_claims(view, {.service_name = mount.service, .slot = mount.slot});
+    const auto is_here = [&](const auto& claim) { return claim->node == row.node; };
+    if (is_still_mounted(view, mount) && !claims.empty() && std::ranges::all_of(claims, is_here))
+      add(mount.service, mount.slot);
+  }
+}
+
 std::vector<Holder> holders_of(const store::View& view, const VolumeRecord& row) {
   std::vector<Holder> holders;
   std::set<std::string> names = {row.name};  // a claim has a bind's path as it was written
@@ -120,13 +140,7 @@ std::vector<Holder> holders_of(const store::View& view, const VolumeRecord& row)
           {claim->service, claim->slot, is_named_after_node(view, *claim) ? "" : name});
     }
   }
-  // An unwritten project folder has no claims, but its replicas must find it after a restore.
-  for (const auto& task :
-       row.unwritten ? store::tasks_using(view, row) : std::vector<store::Row<model::Task>>()) {
-    const Holder holder{task->service_name, task->slot.number, row.name};
-    if (task->wanted() && !task->slot.node && std::ranges::count(holders, holder) == 0)
-      holders.push_back(holder);
-  }
+  if (row.unwritten) add_holders_of_folder(view, row, holders);
   return holders;
 }
 
@@ -187,24 +201,25 @@ void add_declared(const store::View& view, Holdings& all, const model::Service& 
 }
 
 // A project's folder that is unwritten needs no backup. But a running program may write to it at any
-// moment, so it is saved if a label asks for that.
+// moment, and a restore must reset it with its replica's other volumes. So it is saved if a label asks for that.
 bool may_matter(const store::View& view, const VolumeRecord& row) {
   const auto is_guarded = [&](const ServiceMount& mount) {
     return model::guards_data(store::labels_of(view, mount));
   };
   return !row.unwritten ||
          (std::ranges::any_of(row.mounts, is_guarded) && !store::is_silent(view, row.node) &&
-          !store::tasks_using(view, row).empty());
+          (!store::tasks_using(view, row).empty() || !holders_of(view, row).empty()));
 }
 
-// What the services say comes before the volume's own label. A command there has no task to run in.
+// A service's method comes before the volume's own label, but its `off` doesn't: that may be the word of
+// a helper that has only borrowed the volume. A command in the own label has no task to run in.
 Method method_of(const Item& item) {
   Method method = Method::none;
   for (const ServiceMount& mount : item.mounts)
     method = std::max(method, choice_of(mount, item.name).method);
-  if (method != Method::none) return method;
+  if (method > Method::off) return method;
   const Choice own = parse_choice(model::label_value(item.labels, kBackupLabel)).value_or(Choice());
-  return own.command.empty() ? own.method : Method::pause;
+  return std::max(method, own.command.empty() ? own.method : Method::pause);
 }
 
 }  // namespace

@@ -215,26 +215,32 @@ void RestoreObjects::add_images() {
 }
 
 void RestoreObjects::leave_out_unprotected() {
-  std::set<std::string> restored;
+  std::map<std::string, model::ServiceSpec> after;  // the services that the cluster will have
+  restore_.view.each_service([&](const store::Row<model::Service>& service) {
+    after[service->name] = *restore_.view.spec_of(*service);
+  });
   for (const model::StackChange& change : plan_.stacks) {
-    for (const model::ServiceSpec& spec : change.services) restored.insert(spec.name);
+    for (const model::ServiceSpec& spec : change.services) after[spec.name] = spec;
   }
-  std::vector<model::ServiceSpec> missing;
+  std::vector<model::ServiceSpec> outers;
   restore_.saved.each_service([&](const store::Row<model::Service>& service) {
     const store::Row<model::ServiceSpec> spec = restore_.saved.spec_of(*service);
-    if (!restored.contains(spec->name) && !restore_.view.service_by_name(spec->name) &&
-        !model::feature_labels_in(spec->labels).empty())
-      missing.push_back(*spec);
+    if (!model::feature_labels_in(spec->labels).empty()) outers.push_back(*spec);
   });
-  while (!missing.empty()) {
-    const model::ServiceSpec outer = std::move(missing.back());
-    missing.pop_back();
+  while (!outers.empty()) {
+    const model::ServiceSpec outer = std::move(outers.back());
+    outers.pop_back();
+    const auto found = after.find(outer.name);
+    const model::ServiceSpec* successor = found == after.end() ? nullptr : &found->second;
     for (model::StackChange& change : plan_.stacks) {
       std::erase_if(change.services, [&](const model::ServiceSpec& heir) {
-        if (!model::inherits_protection(heir, outer)) return false;
-        plan_.leave_out("service " + heir.name + ": it is protected by the rules of service " +
-                        outer.name + "; restore or deploy that first");
-        missing.push_back(heir);
+        if (!model::inherits_protection(heir, outer, successor)) return false;
+        plan_.leave_out("service " + heir.name + ": it was protected by the rules of service " +
+                        outer.name +
+                        (successor ? ", which no longer covers it; deploy it with rules of its own"
+                                   : "; restore or deploy that first"));
+        after.erase(heir.name);
+        outers.push_back(heir);
         return true;
       });
     }

@@ -40,7 +40,7 @@ class RestoreObjects {
   template <class Object>
   void add_missing(std::vector<decltype(Object::spec)>& specs);
   void add_images();
-  // Leaves out each service that would be open without one that this cluster will lack.
+  // Leaves out each service that would be open, because the one whose rules it inherited is gone or has changed.
   void leave_out_unprotected();
 
   const Restore& restore_;

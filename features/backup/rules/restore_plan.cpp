@@ -17,7 +17,7 @@
 #include "core/scheduler/groups.hpp"
 #include "core/store/volume_records.hpp"
 #include "core/store/volumes.hpp"
-#include "features/backup/rules/restore_objects.hpp"
+#include "features/backup/rules/restore_owners.hpp"
 
 namespace skep::backup {
 namespace {
@@ -57,7 +57,8 @@ std::string folder_of(const Target& target) {
 class RestorePlanner {
  public:
   RestorePlanner(const Restore& restore, const Substitutes& substitutes)
-      : saved_(restore.saved),
+      : restore_(restore),
+        saved_(restore.saved),
         view_(restore.view),
         entries_(restore.manifest.entries),
         wish_(restore.wish),
@@ -69,7 +70,7 @@ class RestorePlanner {
       return fail(ErrorKind::not_found, "no backup has a stack " + wish_.stack);
     std::vector<size_t> wanted;
     for (size_t index = 0; index < entries_.size(); ++index) {
-      if (is_wanted(entries_[index].item)) wanted.push_back(index);
+      if (is_wanted(restore_, entries_[index].item)) wanted.push_back(index);
     }
     if (!wish_.volume.empty() && wanted.empty())
       return fail(ErrorKind::not_found,
@@ -93,36 +94,6 @@ class RestorePlanner {
   }
 
  private:
-  bool is_wanted(const Item& item) const {
-    if (!wish_.volume.empty())
-      return wish_.volume == item.name || wish_.volume == item.name + "@" + item.hostname;
-    // The record also has former mounts, which count only if the data is no other stack's.
-    const std::string owner = owner_of(item);
-    return wish_.is_whole() || std::ranges::any_of(item.mounts, [&](const ServiceMount& mount) {
-             return mount.stack == wish_.stack &&
-                    (owner.empty() || owner == wish_.stack || is_still_mounted(saved_, mount));
-           });
-  }
-
-  // Whether the restore of one stack must leave the item alone, because it isn't that stack's own, and
-  // others have it in this cluster. Then says so. `node` is where it would go.
-  bool is_left_to_others(const Item& item, model::NodeId node) {
-    if (wish_.stack.empty() || owner_of(item) == wish_.stack) return false;
-    const store::Row<model::VolumeRecord> row = view_.get(model::record_id(node, item.name));
-    const std::string advice = "; to restore it, use --volume " + item.name;
-    if (row && !row->owner.empty() && row->owner != wish_.stack) {
-      plan_.note(item.title() + " belongs to stack " + row->owner + ", and stays as it is" +
-                 advice);
-      return true;
-    }
-    for (const ServiceMount& mount : row ? row->mounts : item.mounts) {
-      if (mount.stack == wish_.stack || !is_still_mounted(view_, mount)) continue;
-      plan_.leave_out(item.title() + ": service " + mount.service + " mounts it too" + advice);
-      return true;
-    }
-    return false;
-  }
-
   // A Compose file names its volumes without the prefix that their stack adds.
   std::string advice_on_name() const {
     for (const Entry& entry : entries_) {
@@ -243,6 +214,9 @@ class RestorePlanner {
                   .must_exist = !item.driver && (item.reported_shared || copy.has_settings),
                   .is_file = copy.is_file && model::names_a_bind(item.name)};
     if (!item.driver && !copy.size_option.empty()) target.driver.options["size"] = copy.size_option;
+    // As if the stack's task had made it (TaskSpec::guarded_volumes).
+    if (const std::string owner = owner_of(restore_, item); !owner.empty())
+      target.labels[model::kStackLabel] = owner;
     target.labels.insert(copy.volume_labels.begin(), copy.volume_labels.end());
     for (const std::string& outer :
          {outer_bind(saved_, folder_of(target)), outer_bind(view_, folder_of(target))}) {
@@ -282,19 +256,6 @@ class RestorePlanner {
     return "";
   }
 
-  // The stack that owned the item when it was saved; empty: none.
-  std::string owner_of(const Item& item) const {
-    const auto saved = saved_.get(model::record_id(item.node, item.name));
-    return saved ? saved->owner : "";
-  }
-
-  // Fails if the target's name has become that of another stack's volume.
-  Status check_owner(const Target& target, const Item& item) const {
-    for (const auto& row : store::records_named(view_, target.name))
-      SKEP_TRY(objects_.check_owner("volume " + target.name, owner_of(item), row->owner));
-    return {};
-  }
-
   // Gives the entry a target, or says why it has none.
   void place(size_t index) {
     const Item& item = entries_[index].item;
@@ -309,7 +270,7 @@ class RestorePlanner {
       return leave_out("create it with `skep volume create`, and repeat this command");
     if (item.kind != Item::Kind::cluster && is_cluster_volume)
       return leave_out("a cluster volume has its name now; choose another with --as");
-    if (is_cluster_volume && is_left_to_others(item, {})) {
+    if (is_cluster_volume && is_left_to_others(restore_, item, {}, plan_)) {
       used_as_it_is_[index] = nullptr;
       return;
     }
@@ -323,8 +284,9 @@ class RestorePlanner {
     const NodeRow node = is_share ? node_for_share(item) : substitutes_.node_for(home_of(item));
     if (!node) return leave_out(is_share ? "no node is ready" : substitutes_.advice(home_of(item)));
     Target target = target_on(index, *node);
-    if (const Status own = check_owner(target, item); !own) return leave_out(own.error().message);
-    if (is_left_to_others(item, node->id)) {
+    if (const Status own = check_owner(restore_, objects_, target, item); !own)
+      return leave_out(own.error().message);
+    if (is_left_to_others(restore_, item, node->id, plan_)) {
       if (is_share || view_.get(model::record_id(node->id, item.name)))
         used_as_it_is_[index] = node;
       return;
@@ -477,8 +439,11 @@ class RestorePlanner {
         add_claim(one.service, one.slot, targets_[index].name, *node);
     }
     if (claims.empty() && plan_.claims.size() == claims_before) return;
-    for (const VolumeClaim& claim : claims)
-      add_claim(claim.service, claim.slot, claim.volume, *node);
+    for (const VolumeClaim& claim : claims) {
+      // Nobody has yet decided that a removed service does without a volume that has no backup.
+      if (entry_of(claim) || view_.service_by_name(claim.service))
+        add_claim(claim.service, claim.slot, claim.volume, *node);
+    }
     if (view_.node(lost)) {
       plan_.evictions.push_back(
           {.volumes = {item.name}, .node = lost, .purpose = "a restore", .stops_users = true});
@@ -671,6 +636,34 @@ class RestorePlanner {
     return "";
   }
 
+  // Says what a service that exists has from after the backup, or lacks from then on.
+  void keep_service(const model::Service& saved, const model::Service& present) {
+    plan_.note("service " + saved.name + " exists, and keeps its settings");
+    if (!has_filled(saved.name)) return;
+    for (const auto& row : view_.tagged<model::VolumeRecord>(store::mounted_by_tag(saved.name))) {
+      const auto is_it = [&](const Entry& one) { return one.item.name == row->name; };
+      const auto is_used = [&](const ServiceMount& mount) {
+        return mount.service == saved.name && is_still_mounted(view_, mount) &&
+               choice_of(mount, row->name).method > Method::off;
+      };
+      if (!row->unwritten && std::ranges::any_of(row->mounts, is_used) &&
+          std::ranges::none_of(entries_, is_it))
+        plan_.note(fmt::format("{} isn't in this backup, so service {} keeps its newer files there",
+                               row->name, saved.name));
+    }
+    const auto uploads = [](const store::Row<model::ServiceSpec>& spec) {
+      std::set<std::string> images;
+      for (const model::Mount& mount : spec->task.container.mounts) {
+        if (!mount.source.empty()) images.insert(model::files_image_of(mount));
+      }
+      images.erase("");
+      return images;
+    };
+    if (!std::ranges::includes(uploads(saved_.spec_of(saved)), uploads(view_.spec_of(present))))
+      plan_.note("the restored folders may lack later edits; `skep service restart " + saved.name +
+                 "` brings those");
+  }
+
   void add_service(const model::Service& service) {
     const std::string title = "service " + service.name;
     const store::Row<model::Service> present = view_.service_by_name(service.name);
@@ -678,7 +671,7 @@ class RestorePlanner {
                                                       view_.spec_of(*present)->owner)
                                : objects_.check_owners(objects_.spec_for(service));
     if (!own) return plan_.leave_out(title + ": " + own.error().message);
-    if (present) return plan_.note(title + " exists, and keeps its settings");
+    if (present) return keep_service(service, *present);
     const model::ServiceSpec spec = objects_.spec_for(service);
     const size_t claims_before = plan_.claims.size();
     std::string obstacle = missing_cluster_volume(service, spec);
@@ -736,12 +729,13 @@ class RestorePlanner {
                               .driver = item.driver,
                               .labels = item.labels,
                               .mounts = item.mounts,
-                              .owner = owner_of(item)}});
+                              .owner = owner_of(restore_, item)}});
     const model::NodeId home = home_of(item);
     if (store::is_silent(view_, home) && view_.get(model::record_id(home, item.name)))
       plan_.records.push_back({Kind::removed, {.name = item.name, .node = home}});
   }
 
+  const Restore& restore_;
   const store::View& saved_;
   const store::View& view_;
   const std::vector<Entry>& entries_;

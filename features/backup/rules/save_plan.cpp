@@ -199,7 +199,8 @@ class SavePlanner {
         continue;
       // The role deploy may have written the command, and mustn't reach an older task's privileges.
       if (model::host_access(*view_.spec_of(*task)).empty() || !model::host_access(*spec).empty())
-        step.commands.push_back({task->id, command});
+        step.commands.push_back(
+            {task->id, command, mount.stack.empty() ? mount.service : mount.stack});
     }
     if (step.commands.size() > before) return;
     // The replicas of a share that the node has only reported may run on other nodes.

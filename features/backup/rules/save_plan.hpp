@@ -15,6 +15,7 @@ namespace skep::backup {
 struct Command {
   model::TaskId task;
   std::string text;
+  std::string owner{};  // the task's stack, or else its service
   auto operator<=>(const Command&) const = default;
 };
 

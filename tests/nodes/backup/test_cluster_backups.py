@@ -116,7 +116,7 @@ def test_a_label_chooses_the_volume_of_a_running_service():
 def test_a_failed_volume_keeps_its_last_good_copy_and_holds_up_no_other():
     good = saved()
     label("exec:echo no database; exit 3")
-    node1.skep("backup run", fails="(?s)^no database\n.*its command exited with 3")
+    node1.skep("backup run", fails="(?s)^  . no database\n.*its command exited with 3")
     label("pause")
     with stalled_run() as client:
         node1.skep("backup run", fails="is running")

@@ -303,6 +303,16 @@ TEST_CASE_METHOD(BackupWorld, "a removed service's claim goes with its volume") 
   CHECK_FALSE(has_claim());
 }
 
+TEST_CASE_METHOD(BackupWorld, "a service's `off` doesn't end the backups that a volume asks for") {
+  const model::ServiceId id = start(database("off"));
+  CHECK(steps().empty());
+  const model::VolumeNews labelled{
+      model::VolumeNews::Kind::made,
+      {.name = "data", .node = tasks(id).at(0)->node, .labels = {{"skep.backup", "pause"}}}};
+  REQUIRE(ask(requests::note_volume, labelled));
+  CHECK(steps().size() == 1);
+}
+
 TEST_CASE("the retention keeps the newest backup of each period, and all that are pinned") {
   const model::WallTime now = model::WallTime() + std::chrono::days(1000);
   std::vector<backup::Listed> all;
