@@ -43,6 +43,21 @@ bool has_started(const Task& task) {
   return task.status.state >= TaskState::starting && task.status.state <= TaskState::failed;
 }
 
+// Whether `volume` is a project's folder, and the replica has left `task` for good, as in a promotion: it has
+// another volume on another node. A claim on the folder would then keep it from running anywhere.
+bool is_left_behind(const store::View& view, const Task& task, const std::string& volume) {
+  const auto is_folder = [&](const model::Mount& mount) {
+    return mount.source == volume && model::is_observed(mount);
+  };
+  const auto is_elsewhere = [&](const std::string& other) {
+    const store::Row<VolumeClaim> claim = view.get(model::claim_id(task, other));
+    return claim && claim->node != task.node;
+  };
+  return !task.wanted() &&
+         std::ranges::any_of(view.spec_of(task)->task.container.mounts, is_folder) &&
+         std::ranges::any_of(store::slot_volumes(view, task), is_elsewhere);
+}
+
 // Creates or updates the VolumeClaim that records which node has `volume` for a slot. `users` are
 // the slot's started tasks that mount the volume. There must be at least one, and those that are
 // meant to keep running come first.
@@ -53,7 +68,8 @@ void update_claim(store::Draft& draft, const std::string& volume,
   const auto at_volume_node =
       std::ranges::find(users, before ? before->node : model::NodeId(), &Task::node);
   const Task& task = at_volume_node == users.end() ? *users.front() : **at_volume_node;
-  if (before && scheduler::must_return_to_folder(draft, task)) return;
+  if (before ? scheduler::must_return_to_folder(draft, task) : is_left_behind(draft, task, volume))
+    return;
   const store::Row<model::VolumeRecord> record = draft.get(model::record_id(task.node, volume));
   if ((record && record->shared) || std::ranges::count(task.status.nonlocal_volumes, volume) > 0 ||
       model::is_unwritten(task.status, volume) ||

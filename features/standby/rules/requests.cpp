@@ -11,6 +11,7 @@
 #include "core/planner/volumes/leases.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/mounts.hpp"
+#include "core/store/volume_records.hpp"
 #include "features/standby/feature.hpp"
 
 namespace skep::standby {
@@ -172,6 +173,18 @@ struct Write {
     row.catch_ups = 0;
   }
 
+  // The replicas get these folders anew from their uploads. The records stay, so the status names the files.
+  void release_stranded_folders() const {
+    for (const auto& record : store::records_on(draft, set.latest().node)) {
+      if (!is_stranded_folder(draft, *record)) continue;
+      for (const auto& claim : draft.tagged<model::VolumeClaim>(store::claim_tag(record->name))) {
+        if (claim->node == record->node &&
+            std::ranges::count(set.latest().services, claim->service) > 0)
+          draft.erase(claim->id);
+      }
+    }
+  }
+
   Status hand_over() const {
     if (change.job == JobKind::promote) {
       if (!may_be_promoted(draft, set))
@@ -179,6 +192,7 @@ struct Write {
                     set.latest().hostname + " is back, so nothing was promoted");
       SKEP_TRY(check_takeover(draft, set, change.node));
       planner::displace_users(draft, lease(), ids, now);
+      release_stranded_folders();
     } else {
       const store::Row<model::VolumeLease> stop = draft.get(set.latest().lease);
       if (!stop || !planner::lease_wait_reason(draft, *stop).empty())

@@ -25,7 +25,8 @@ struct Members {
       queue.pop_back();
       const store::Row<VolumeRecord> record = view.get(model::record_id(node, name));
       if (!seen.insert(name).second || model::names_a_bind(name) || !record || record->shared ||
-          record->unwritten || record->state == VolumeRecord::State::expected)
+          record->unwritten || record->state == VolumeRecord::State::expected ||
+          is_stranded_folder(view, *record))
         continue;
       for (const auto& claim : view.tagged<model::VolumeClaim>(store::claim_tag(name))) {
         ++reads;

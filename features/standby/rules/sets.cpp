@@ -7,6 +7,7 @@
 #include "core/base/units.hpp"
 #include "core/orchestrator/restart.hpp"
 #include "core/planner/volumes/leases.hpp"
+#include "core/rules/project_folders.hpp"
 #include "core/scheduler/volume_nodes.hpp"
 #include "core/store/volume_records.hpp"
 #include "core/store/volumes.hpp"
@@ -120,6 +121,26 @@ std::string bind_of(const store::View& view, const Set& set) {
     if (!paths.empty()) return paths.front();
   }
   return {};
+}
+
+bool is_stranded_folder(const store::View& view, const model::VolumeRecord& record) {
+  const auto is_folder = [&](const model::ServiceMount& mount) {
+    const store::Row<model::Service> service = view.service_by_name(mount.service);
+    const model::Mount* own = service ? store::mount_in(*view.spec_of(*service), mount) : nullptr;
+    return own && model::is_observed(*own);
+  };
+  if (!store::is_silent(view, record.node) || std::ranges::none_of(record.mounts, is_folder))
+    return false;
+  const store::Row<Standby> row = store::standby_of(view, record.node, record.name);
+  if (row && std::ranges::any_of(row->copies, &StandbyCopy::snapshot)) return false;
+  // Without another volume that has a copy, its set must stay, to say that nothing can be promoted.
+  return std::ranges::any_of(record.mounts, [&](const model::ServiceMount& mount) {
+    const auto rows = view.tagged<Standby>(store::mounted_by_tag(mount.service));
+    return std::ranges::any_of(rows, [&](const store::Row<Standby>& other) {
+      return !other->retired && other->node == record.node &&
+             std::ranges::any_of(other->copies, &StandbyCopy::snapshot);
+    });
+  });
 }
 
 bool may_be_promoted(const store::View& view, const Set& set) {

@@ -53,6 +53,10 @@ std::string bind_of(const store::View& view, const Set& set);
 // Whether the set's node can't serve its data: it is down, or has failed the last job.
 bool may_be_promoted(const store::View& view, const Set& set);
 
+// Whether the volume is a project's folder whose node has fallen silent between its first write and its first
+// copy. It leaves its set, so that the replica's other volumes can be promoted.
+bool is_stranded_folder(const store::View& view, const model::VolumeRecord& record);
+
 // Whether the set's services are meant to run on the node, even if it is down or full now.
 bool is_allowed(const store::View& view, const Set& set, model::NodeId node);
 // Checks that the set's services would start on the node, if it had their volumes. Errors: conflict.

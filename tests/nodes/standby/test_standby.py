@@ -194,21 +194,26 @@ def test_neither_a_restore_onto_the_standby_nor_an_unwritten_folder_holds_up_a_p
 
 
 @pytest.mark.endurance
-def test_a_folders_first_write_just_before_a_crash_is_not_replaced_by_the_next_copy(tmp_path):
-    deploy_with_folder("rash", tmp_path)
-    first, _ = places("rash_app")
-    first.playground("cut")
-    first.exec(first.container("rash_app"), "echo precious >/files/first; sync")
+@pytest.mark.parametrize("stack", ["unreported", "uncopied"])
+def test_a_folders_first_write_just_before_a_crash_neither_blocks_the_promotion_nor_is_deleted(tmp_path, stack):
+    app = f"{stack}_app"
+    deploy_with_folder(stack, tmp_path)
+    first, second = places(app)
+    (first if stack == "unreported" else second).playground("cut")
+    first.exec(first.container(app), "echo precious >/files/first; sync")
+    if stack == "uncopied":
+        eventually(lambda: len(standby(app)["Volumes"]), 2)
     first.playground("crash")
-    eventually(lambda: node1.skep("standby promote -f rash_app"))
-    inside("rash_app", "echo second >/files/second")
-    eventually(lambda: len(standby("rash_app")["Volumes"]), 2)
+    second.playground("heal")
+    eventually(lambda: node1.skep("standby promote -f", app))
+    inside(app, "echo second >/files/second")
+    eventually(lambda: len(standby(app)["Volumes"]), 2)
     first.playground("start")
-    eventually(lambda: node1.skep("status", check=False), Matching(f"runs without the files that it wrote on {first}"))
-    eventually(lambda: standby("rash_app")["Problem"], Matching("other data|another volume"))
-    (folder,) = volumes_on(first, "rash_files")
+    eventually(lambda: node1.skep("status", check=False), Matching(f"{app} runs without the files that it wrote on {first}"))
+    eventually(lambda: standby(app)["Problem"], Matching("other data|another volume"))
+    (folder,) = volumes_on(first, f"{stack}_files")
     assert read_volume(first, folder, "cat /data/first") == "precious"
-    node1.skep("stack rm rash")
+    node1.skep("stack rm", stack)
 
 
 @pytest.mark.endurance
