@@ -63,12 +63,19 @@ std::optional<VolumeNode> completed(const store::View& view, const model::Task& 
 // `claim` records which node has a volume. If that node has left the cluster and its machine has
 // rejoined as a new node, returns the new node instead. The new node must have the recorded host
 // name, and must have joined after `claim` last changed. An older node of that name is a different
-// machine.
+// machine, and one to which another replica's volume was moved has that replica's data under the name.
 store::Row<model::Node> node_of(const store::View& view, const model::VolumeClaim& claim) {
   store::Row<model::Node> node = view.node(claim.node);
   if (!has_left(node)) return node;
   for (const store::Row<model::Node>& other : view.nodes_by_name(claim.hostname)) {
-    if (!has_left(other) && other->meta.created_at > claim.meta.updated_at) return other;
+    const auto was_moved_there = [&](const store::Row<model::VolumeClaim>& one) {
+      return one->node == other->id && one->service == claim.service && one->slot != claim.slot &&
+             !one->former_hostname.empty() && one->former_hostname != claim.hostname;
+    };
+    if (!has_left(other) && other->meta.created_at > claim.meta.updated_at &&
+        std::ranges::none_of(view.tagged<model::VolumeClaim>(store::claim_tag(claim.volume)),
+                             was_moved_there))
+      return other;
   }
   return node;
 }
