@@ -329,6 +329,28 @@ asio::awaitable<void> look_up_tags(agent::Images& images, std::shared_ptr<TagLoo
   }
 }
 
+// Whether a rollback of the stack has taken the stored image `digest` from the service, and nobody has
+// built or pushed it again since.
+bool was_rolled_back(const store::View& store, const model::ServiceSpec& present,
+                     const std::string& digest) {
+  const auto has_it = [&](const model::ServiceSpec& spec) {
+    return spec.name == present.name && spec.task.container.image.ends_with("@" + digest);
+  };
+  if (has_it(present)) return false;
+  model::WallTime pushed_at;
+  for (const model::StoredImage& image : store.cluster()->images) {
+    if (image.digest == digest) pushed_at = std::max(pushed_at, image.pushed_at);
+  }
+  bool had_it = false;
+  for (const auto& revision : requests::read_stack(store, present.owner).revisions) {
+    const bool has = std::ranges::any_of(revision->services, has_it);
+    if (had_it && !has && revision->rollback_to != 0 && revision->meta.created_at > pushed_at)
+      return true;
+    had_it = has;
+  }
+  return false;
+}
+
 // Pins the task's image to the digest in `found`, the result of a registry lookup. Also takes the
 // platforms from `found`, unless the user chose some. As an exception, keeps the platform list of
 // the previous spec, `before`, if that spec has the same digest and allows every platform in
@@ -357,6 +379,7 @@ asio::awaitable<Result<std::vector<std::string>>> pin_images(Context& context,
                                                              requests::RegistryAnswers& answers) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   const auto lookups = std::make_shared<TagLookups>();
+  std::set<std::string> warnings;
   for (model::ServiceSpec& spec : deploy.change.services) {
     model::TaskSpec& task = spec.task;
     const std::string image = task.container.image;
@@ -372,7 +395,13 @@ asio::awaitable<Result<std::vector<std::string>>> pin_images(Context& context,
       continue;
     if (model::is_image_id(image)) continue;
     if (const auto held = resolve_stored_image(store, image, stack_for_images(principal, spec))) {
-      pin_for_stack(task, *held, before.get());
+      if (before && was_rolled_back(*store, *before, held->digest) &&
+          keep_digest(&before->task, task)) {
+        warnings.insert("the newest build of " + image + " was rolled back, so " + spec.name +
+                        " keeps its image; to try again, build or push it anew");
+      } else {
+        pin_for_stack(task, *held, before.get());
+      }
     } else if (deploy.resolve_image != "never") {
       lookups->tags[{image, task.registry_auth}].users.emplace_back(&task, before);
     }
@@ -381,7 +410,6 @@ asio::awaitable<Result<std::vector<std::string>>> pin_images(Context& context,
   async::CoroutineGroup group(context.loop.get_executor());
   for (size_t i = 0; i < kLookupsAtOnce; ++i) group.start(look_up_tags(context.images, lookups));
   co_await group.done();
-  std::set<std::string> warnings;
   for (const auto& [key, tag] : lookups->tags) {
     for (const auto& [task, before] : tag.users) {
       if (tag.found) {

@@ -134,6 +134,19 @@ secrets: {word: {file: text}}""", "buildah")
 
 
 @with_builders
+def test_a_build_that_was_rolled_back_returns_only_if_it_is_built_again(relay):
+    project = Project(relay, "undone", "{a: {build: .}}", "buildah")
+    project.deploy("--builder=buildah")
+    (project.folder / "text").write_text("two")
+    project.deploy("--builder=buildah")
+    node1.skep("stack rollback undone")
+    assert "was rolled back" in node1.skep("stack deploy -c", project.folder / "compose.yaml", stderr=STDOUT)
+    assert in_task("undone_a", "/busybox cat /text") == "one"
+    project.deploy("--builder=buildah")
+    assert in_task("undone_a", "/busybox cat /text") == "two"
+
+
+@with_builders
 def test_nothing_is_stored_if_a_build_fails(relay):
     project = Project(relay, "failing", "{a: {build: .}, b: {build: {target: nope}}}", "buildah")
     project.deploy("--builder=buildah", fails="can't build failing-b")
