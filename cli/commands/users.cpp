@@ -9,6 +9,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
@@ -28,10 +29,25 @@ namespace {
 
 constexpr char kUsersPath[] = "/skep/v1/users";
 
+// `first`, which is a manager's tcp://ADDRESS:PORT, and then the other managers' addresses with that port.
+Result<Strings> hosts_of_managers(const Daemon& daemon, const std::string& first) {
+  SKEP_TRY_ASSIGN(const Json nodes, daemon.get("/nodes"));
+  Strings hosts = {first};
+  for (const Json& node : nodes) {
+    const std::string address = text_at(node, "/ManagerStatus/Addr");
+    const std::string host =
+        "tcp://" + address.substr(0, address.rfind(':')) + first.substr(first.rfind(':'));
+    if (!address.empty() && host != first) hosts.push_back(host);
+  }
+  std::sort(hosts.begin() + 1, hosts.end());
+  return hosts;
+}
+
 // Writes a docker context as a tar archive. `issued` is the daemon's response, with the user's key.
-Status write_docker_context(int file, const std::string& name, const Json& issued) {
+Status write_docker_context(int file, const std::string& name, const Strings& hosts,
+                            const Json& issued) {
   const std::pair<const char*, std::string> members[] = {
-      {"meta.json", context_json({.name = name, .hosts = {text_at(issued, "/Host")}})},
+      {"meta.json", context_json({.name = name, .hosts = hosts})},
       {"tls/docker/ca.pem", text_at(issued, "/CA")},
       {"tls/docker/cert.pem", text_at(issued, "/Certificate")},
       {"tls/docker/key.pem", text_at(issued, "/Key")}};
@@ -121,14 +137,19 @@ void add_user_add(const Command& group, const Daemon& daemon) {
     const Result<Json> issued =
         daemon.post(std::string(kUsersPath) + "/" + name + "?role=" + *options.role +
                     options.scope.query() + "&address=" + url_escape(options.address.value_or("")));
-    const Status written =
-        issued ? write_docker_context(file.get(), name, *issued) : Status(fail(issued.error()));
+    Strings hosts;
+    const Status written = issued.and_then([&](const Json& key) {
+      hosts = {text_at(key, "/Host")};
+      // This is the only copy of the key, so it is written even if the others can't be listed.
+      if (!options.address) hosts = hosts_of_managers(daemon, hosts[0]).value_or(hosts);
+      return write_docker_context(file.get(), name, hosts, key);
+    });
     if (!written) ::unlink(path.c_str());
     SKEP_TRY(written);
     std::printf(
         "%s holds the key of %s, who must be able to reach %s. To use it, run this with skep or "
         "docker:\n\n    skep context import skep-%s %s\n",
-        path.c_str(), name.c_str(), text_at(*issued, "/Host").c_str(), name.c_str(), path.c_str());
+        path.c_str(), name.c_str(), model::join(hosts, " or ").c_str(), name.c_str(), path.c_str());
     return 0;
   });
 }

@@ -107,7 +107,11 @@ def contexts():
     addresses = [node.address for node in all_nodes()]
     laptop(f"""skep context create ssh ssh://{' ssh://'.join(addresses)}
         skep -c ssh user add ann --role admin; tar xf ann.dockercontext
-        skep context import tls ann.dockercontext tcp://{' tcp://'.join(addresses)}""")
+        skep context import tls ann.dockercontext
+        skep context import third ann.dockercontext tcp://{node3.address}""")
+    assert [laptop(f"skep -c {name} info -f {{{{.Name}}}}") for name in ("tls", "third")] == [node1.name, node3.name]
+    laptop("skep context rm third")
+    laptop("skep -c third service inspect web", fails="there is no context")
 
 
 @pytest.fixture(autouse=True)
