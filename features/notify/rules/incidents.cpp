@@ -16,6 +16,8 @@ using model::Incident;
 using model::Nanoseconds;
 
 constexpr Nanoseconds kDelayDefault = std::chrono::minutes(1);
+constexpr Nanoseconds kUpgradeTime =
+    std::chrono::hours(1);  // a longer one may have been interrupted
 constexpr Nanoseconds kRelapseWithin = std::chrono::hours(1);
 // A critical incident is told as a warning again only after this. The warning that follows a crash loop
 // is shorter, so that ends with one all-clear.
@@ -174,6 +176,9 @@ class IncidentTracker::Look {
   }
 
   Nanoseconds needed_level(const Sighting& seen) const {
+    // Of the updates, only an upgrade of skep itself is about no service.
+    if (seen.problem->check == status::Check::updates && seen.problem->subject.id.empty())
+      return std::max(delay_, kUpgradeTime);
     return is_planned(*seen.problem) ? std::max(delay_, model::kRebootGraceDefault) : delay_;
   }
   bool is_due(const std::string& key, int share) const {
