@@ -43,10 +43,17 @@ Result<Destination> destination_at(const std::string& host, const ConnectionFlag
   return Destination{context};
 }
 
+// Fails with another kind than not_found, which a command would take for the absence of its own object.
+Result<Context> chosen_context(const std::string& name) {
+  return read_context(name).map_error([](const Error& error) {
+    return Error{ErrorKind::invalid, error.message};
+  });
+}
+
 // Returns the daemons to connect to for the Docker context `name`. If `host` isn't empty, it must
 // be the address of one of the context's managers, and only that manager is used.
 Result<Destination> destination_named(const std::string& name, const std::string& host) {
-  SKEP_TRY_ASSIGN(Context context, read_context(name));
+  SKEP_TRY_ASSIGN(Context context, chosen_context(name));
   if (host.empty()) return Destination{context};
   if (std::ranges::count(context.hosts, host) == 0)
     return fail(ErrorKind::invalid,
@@ -67,7 +74,7 @@ Result<Destination> by_precedence(std::string host, const ConnectionFlags& flags
     SKEP_TRY_ASSIGN(name, current_context());
   }
   if (name == kDefaultContext) return destination_at(kLocalHost, flags);
-  SKEP_TRY_ASSIGN(const Context context, read_context(name));
+  SKEP_TRY_ASSIGN(const Context context, chosen_context(name));
   if (!is_current || context.made_by_skep) return Destination{context};
   return is_on_node() ? destination_at(kLocalHost, flags)
                       : Destination{context, DaemonKind::unsure};

@@ -77,8 +77,8 @@ Result<Daemon> lasting_manager(const Daemon& selected, const Nodes& all, const N
   }
   return fail(
       ErrorKind::precondition,
-      "no reachable manager with an ssh target would remain that this computer knows: promote "
-      "another node first, or name one in `skep machine add`");
+      "this computer could reach no manager afterwards: remove the workers first, or promote "
+      "one of them, or introduce another manager with `skep machine add`");
 }
 
 // Succeeds once the node holds no cluster volume, and runs only tasks of services with the label

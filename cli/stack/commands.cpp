@@ -230,7 +230,9 @@ class StackClient {
             removed ? stdout : stderr);
         code = removed ? code.value_or(0) : 1;
         for (const Json& mount : array_at(object, "/Spec/TaskTemplate/ContainerSpec/Mounts"))
-          has_volumes |= text_at(mount, "/Type") == "volume" && !text_at(mount, "/Source").empty();
+          has_volumes |=
+              text_at(mount, "/Type") == "volume" && !text_at(mount, "/Source").empty() &&
+              text_at(mount, std::string("/VolumeOptions/Labels/") + model::kStackLabel) == name_;
       }
     }
     remove_unused_folders(daemon_, name_);
@@ -277,8 +279,8 @@ class StackClient {
       say(kept.empty() ? "remove " + volume : volume + " stays: " + kept,
           kept.empty() ? stdout : stderr);
       for (const Json& host : array_at(one, "/Leftovers"))
-        say("note: " + text_at(host, "") + " may still have an older copy of " +
-                text_at(one, "/Name") + "; `skep volume ls` on that machine shows it",
+        say("note: " + text_at(one, "/Name") + " has been on " + text_at(host, "") +
+                "; if a spare or an older copy is left there, it stays",
             stderr);
       code = kept.empty() ? code.value_or(0) : 1;
     }
