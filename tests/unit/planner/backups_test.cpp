@@ -89,7 +89,8 @@ TEST_CASE_METHOD(BackupWorld, "a label covers an existing volume, also while it 
   CHECK_FALSE(update(id, database("yes")));
   REQUIRE(update(id, database("exec:sync")));
   CHECK(problems().empty());
-  CHECK(steps().at(0).commands == std::vector<backup::Command>{{tasks(id).at(0)->id, "sync"}});
+  CHECK(steps().at(0).commands ==
+        std::vector<backup::Command>{{tasks(id).at(0)->id, "sync", "db"}});
   REQUIRE(scale(id, 0));
   settle();
   CHECK(steps().at(0).item.method == backup::Method::live);
