@@ -612,12 +612,27 @@ class Day {
         tokens = has_previous ? common(tokens, safe_.back()[use]) : Tokens();
       tokens = common(tokens, all_owed());
       if (use.target == "/by-node" && !has_a_node(use)) tokens.clear();
+      // A replica that has changed to another node's volume gets that one's older copy. Restores may have
+      // put the same tokens into both volumes since.
+      if (use.target == "/by-node" && !manifest.is_complete() && has_previous &&
+          volume_by_node(manifest, use) !=
+              volume_by_node(machines_.backups.end()[-2].manifest, use))
+        tokens.clear();
     }
     safe_.push_back(std::move(safe));
     for (const auto& [place, tokens] : owed_) {
       check(!manifest.is_complete() || std::ranges::includes(saved, tokens),
             "a complete backup lacks data of " + text_of(place));
     }
+  }
+
+  // The name of the volume that is named after its node, and that the backup has for the replica; or "".
+  static std::string volume_by_node(const backup::Manifest& manifest, const Use& use) {
+    for (const backup::Entry& entry : manifest.entries) {
+      if (std::ranges::count(entry.item.holders, backup::Holder{use.service, use.slot}) > 0)
+        return entry.item.name;
+    }
+    return "";
   }
 
   // A volume that is named after its node ties no replica. One that doesn't run would start anywhere,
