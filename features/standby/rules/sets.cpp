@@ -184,7 +184,10 @@ Status check_candidate(const store::View& view, const Set& set,
   for (const store::Row<Standby>& row : set.rows) {
     const auto record = view.get(model::record_id(node->id, row->name));
     const auto own = std::ranges::find(row->copies, node->id, &StandbyCopy::node);
-    if (record && record->state != model::VolumeRecord::State::gone && !record->unwritten)
+    // Another replica whose volume there is lost still looks for it under that name.
+    const store::Row<Standby> other = store::standby_of(view, node->id, row->name);
+    if ((record && record->state != model::VolumeRecord::State::gone && !record->unwritten) ||
+        (other && other->id != row->id && record && !record->unwritten))
       return refuse("it has another volume " + row->name);
     if (own == row->copies.end() ? store::nodes_with_copy(view, row->name).contains(node->id)
                                  : own->obsolete)
