@@ -32,6 +32,7 @@
 #include "core/store/volumes.hpp"
 #include "features/standby/rules/standing.hpp"
 #include "tests/sim/data/machines.hpp"
+#include "tests/sim/data/promises.hpp"
 #include "tests/sim/data/standbys.hpp"
 #include "tests/sim/random.hpp"
 
@@ -45,25 +46,10 @@ constexpr const char* kKinds[] = {"named",  "anonymous", "by-slot", "by-node", "
 constexpr const char* kStandbyKinds[] = {"named",   "by-slot",   "by-slot", "anonymous", "named",
                                          "by-slot", "anonymous", "nfs",     "plugin",    "bind"};
 
-// One mount of one replica.
-struct Use {
-  std::string service;
-  uint64_t slot = 0;
-  std::string target;
-  auto operator<=>(const Use&) const = default;
-};
-using Promises = std::map<Use, Tokens>;
-
 struct Counts {
   uint64_t complete = 0, partial = 0, whole_restores = 0, other_restores = 0, starts = 0;
   uint64_t switches = 0, promotions = 0;
 };
-
-Tokens common(const Tokens& a, const Tokens& b) {
-  Tokens both;
-  std::ranges::set_intersection(a, b, std::inserter(both, both.end()));
-  return both;
-}
 
 class Day {
  public:
@@ -624,15 +610,6 @@ class Day {
       check(!manifest.is_complete() || std::ranges::includes(saved, tokens),
             "a complete backup lacks data of " + text_of(place));
     }
-  }
-
-  // The name of the volume that is named after its node, and that the backup has for the replica; or "".
-  static std::string volume_by_node(const backup::Manifest& manifest, const Use& use) {
-    for (const backup::Entry& entry : manifest.entries) {
-      if (std::ranges::count(entry.item.holders, backup::Holder{use.service, use.slot}) > 0)
-        return entry.item.name;
-    }
-    return "";
   }
 
   // A volume that is named after its node ties no replica. One that doesn't run would start anywhere,
