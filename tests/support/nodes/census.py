@@ -24,7 +24,7 @@ KINDS = OF_PROCESSES | {"process", "nft", "bpf", "link", "route", "neighbour", "
 VARYING = re.compile(r"[0-9a-z]{25,}|(?<=\bsk[a-z])[0-9a-f]{8,}|[0-9a-f]{12,}|\d+")
 
 # Each line has a kind, then a name. It leaves out the user's data in volumes, the rotated logs of running containers,
-# PostgreSQL's changing processes, and bundles, which containerd removes at its next start.
+# the former logs, which stay for a week, PostgreSQL's changing processes, and bundles, which containerd removes at its next start.
 LOOK = r"""
 for kind in containers snapshots leases content images; do
   ctr -n k8s.io $kind ls | awk -v kind=$kind 'NR > 1 {print kind, $1}'
@@ -33,7 +33,7 @@ ps -eo comm= | grep -vxE 'ps|grep|sed|postgres' | sed 's/^/process /'
 findmnt -rn -o TARGET | sed 's/^/mount /'
 find /sys/fs/cgroup -type d -path "*/skep/$(hostname)/*" -printf 'cgroup %P\n'
 find "$0/run" "$0/data" /run/containerd \
-  \( -path '*/volumes/*/*' -o -name '*-json.log.*' -o -name io.containerd.runtime.v2.task \) -prune \
+  \( -path '*/volumes/*/*' -o -name '*-json.log.*' -o -name former-logs -o -name io.containerd.runtime.v2.task \) -prune \
   -o ! -path '*/backup-cache/*' -printf 'file %p\n' -o -type f -printf 'file in backup-cache\n'
 for namespace in /proc/1/ns/net $(findmnt -rn -t nsfs -o TARGET | grep -F "$0/"); do
   nsenter --net=$namespace bash -eo pipefail -c '
@@ -118,6 +118,8 @@ def tolerance(kind, name, before):
         return 4096
     if kind == "memory":
         return 512 + before // 10  # glibc keeps the heap and the stacks of the busiest moment.
+    if (kind, name) == ("nft", "chain skep_vxlan_# closed"):
+        return 2  # A node's first reboot leaves this chain behind, empty.
     if kind == "thread":
         # A driver's thread stays for ten seconds after a periodic call, and gRPC adds a few at its busiest moment.
         return {"skepd": 6, "skep-plugin-host": 2}.get(name, 0)
