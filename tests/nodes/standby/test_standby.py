@@ -137,7 +137,11 @@ def test_a_project_folder_that_is_first_written_after_a_switch_replaces_its_old_
     eventually(lambda: standby("late_app")["State"], "unconverted")
     node1.skep("standby convert late_app")
     node1.skep("stack deploy --refill ./files -c compose.yaml late", cwd=tmp_path)
+    # A refilled folder counts as data until its node has looked at it, and may get a copy meanwhile.
+    eventually(lambda: [one["Unwritten"] for one in node1.get("/skep/v1/volume-records") if one["Name"].startswith("late_files")], [True])
+    eventually(lambda: standby("late_app")["Volumes"], ["late_data"])
     first, second = places("late_app")
+    eventually(lambda: volumes_on(second, "late_"), ["late_data"])
     node1.skep("standby switch late_app")
     inside("late_app", "echo written >/files/written")
     eventually(lambda: len(standby("late_app")["Volumes"]), 2)
