@@ -118,8 +118,6 @@ def tolerance(kind, name, before):
         return 4096
     if kind == "memory":
         return 512 + before // 10  # glibc keeps the heap and the stacks of the busiest moment.
-    if (kind, name) == ("nft", "chain skep_vxlan_# closed"):
-        return 2  # A node's first reboot leaves this chain behind, empty.
     if kind == "thread":
         # A driver's thread stays for ten seconds after a periodic call, and gRPC adds a few at its busiest moment.
         return {"skepd": 6, "skep-plugin-host": 2}.get(name, 0)
