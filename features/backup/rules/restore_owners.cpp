@@ -9,8 +9,12 @@
 namespace skep::backup {
 
 std::string owner_of(const Restore& restore, const Item& item) {
-  const auto saved = restore.saved.get(model::record_id(item.node, item.name));
-  return saved ? saved->owner : "";
+  // A share has no node of its own, but a record on each node that has mounted it.
+  for (const auto& row : store::records_named(restore.saved, item.name)) {
+    const bool is_it = item.kind == Item::Kind::shared ? row->shared : row->node == item.node;
+    if (is_it && !row->owner.empty()) return row->owner;
+  }
+  return "";
 }
 
 Status check_owner(const Restore& restore, const RestoreObjects& objects, const Target& target,
