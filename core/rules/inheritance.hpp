@@ -1,5 +1,5 @@
 // A service may be protected by another's rules, as a path of a site is by the password of the site.
-// Whoever removes the other service, or restores without it, must know. Pure; any thread.
+// Without the other service, that path is open. So a removal warns, and a restore leaves it out. Pure; any thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

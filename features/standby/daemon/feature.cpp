@@ -36,7 +36,7 @@ using api::Answer, api::Context, api::Exchange, api::Fresh, api::Request, api::R
 
 constexpr int kPromotionTriesMax = 5;
 
-// Leaves out the volumes and the services, some of which a scoped user may not see.
+// The result has no lists of volumes and services. The caller adds those that its user may see.
 nlohmann::json describe(const store::View& view, const Set& set, model::WallTime now) {
   const model::Standby& row = set.latest();
   const Standing standing = standing_of(view, set, now);

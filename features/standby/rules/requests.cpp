@@ -173,7 +173,8 @@ struct Write {
     row.catch_ups = 0;
   }
 
-  // The replicas get these folders anew from their uploads. The records stay, so the status names the files.
+  // Erases the claims on folders that have no copy, so the new node fills each from its upload.
+  // Their records stay, so `skep status` can name the files that are left on the old node.
   void release_stranded_folders() const {
     for (const auto& record : store::records_on(draft, set.latest().node)) {
       if (!is_stranded_folder(draft, *record)) continue;
