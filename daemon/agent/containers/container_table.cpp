@@ -6,6 +6,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "daemon/base/clock.hpp"
+
 namespace skep::agent {
 
 ContainerTable::ContainerTable(asio::any_io_executor loop, NodeEvents& events)
@@ -71,6 +73,18 @@ asio::awaitable<void> ContainerTable::changed(std::string id) {
   if (at == rows_.end()) co_return;
   const std::shared_ptr<async::Signal> changed = at->second.changed;
   co_await changed->changed();
+}
+
+asio::awaitable<bool> ContainerTable::wait_until(std::string id,
+                                                 bool (*condition)(const Container&),
+                                                 std::chrono::seconds limit) {
+  const base::MonoTime deadline = base::mono_time() + limit;
+  while (rows_.contains(id) && !condition(*rows_.at(id).container)) {
+    if (base::mono_time() >= deadline) co_return false;
+    const std::shared_ptr<async::Signal> changed = rows_.at(id).changed;
+    co_await changed->changed_within(deadline - base::mono_time());
+  }
+  co_return true;
 }
 
 void ContainerTable::publish(const Container& container, std::string action, model::Labels more) {

@@ -8,6 +8,7 @@
 
 #include <boost/asio/any_io_executor.hpp>
 #include <boost/asio/awaitable.hpp>
+#include <chrono>
 #include <functional>
 #include <map>
 #include <memory>
@@ -46,6 +47,9 @@ class ContainerTable {
   // Waits until the entry of container `id` is changed or erased. Returns immediately if there is
   // no such entry.
   asio::awaitable<void> changed(std::string id);
+  // Waits until container `id` meets `condition` or is gone. Returns false if `limit` passes first.
+  asio::awaitable<bool> wait_until(std::string id, bool (*condition)(const Container&),
+                                   std::chrono::seconds limit);
 
   // Publishes an event with the container's name, image and labels. `more` is added to the
   // attributes.

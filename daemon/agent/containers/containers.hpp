@@ -87,6 +87,9 @@ struct Container {
   std::string network_of{};  // the id of the container whose network namespace it shares, if any
   bool is_sidecar_task = false;   // its service has the label skep.network-of
   bool is_attended_task = false;  // its service has the label skep.attended
+  // skep has paused it to copy a volume, or is about to, and will resume it. An exec waits for that.
+  bool is_paused_for_copy = false;
+  int execs_starting = 0;  // such a pause waits for these
 
   // Whether its input ends when that of the first attached client does, as with Docker's StdinOnce.
   bool has_input_once() const {
@@ -94,6 +97,10 @@ struct Container {
   }
   bool has_process() const {
     return state == ContainerState::running || state == ContainerState::paused;
+  }
+  // Whether it runs, or will do so again without anybody's request.
+  bool takes_exec() const {
+    return state == ContainerState::running || (has_process() && is_paused_for_copy);
   }
 };
 

@@ -411,6 +411,12 @@ Status NodeCopies::check_unused(const std::string& volume, model::WallTime since
 
 // set_paused() and set_stopped() succeed for a container that has ended or is gone.
 asio::awaitable<Status> NodeCopies::set_paused(std::string id, bool paused) {
+  constexpr std::chrono::seconds kExecWaitMax{5};  // an exec that takes longer may then fail
+  if (paused) {
+    node_.table.change(id, [](Container& one) { one.is_paused_for_copy = true; });
+    const auto is_quiet = [](const Container& one) { return one.execs_starting <= 0; };
+    co_await node_.table.wait_until(id, is_quiet, kExecWaitMax);
+  }
   const Status done = co_await node_.runtime.pause(id, paused);
   const std::shared_ptr<const Container> row = node_.table.get(id);
   if (!row) co_return Status();
@@ -421,6 +427,7 @@ asio::awaitable<Status> NodeCopies::set_paused(std::string id, bool paused) {
     });
     node_.table.publish(*row, paused ? "pause" : "unpause", {});
   }
+  if (!paused) node_.table.change(id, [](Container& one) { one.is_paused_for_copy = false; });
   co_return Status();
 }
 

@@ -36,6 +36,8 @@ constexpr int64_t kExitUnknown = 137;  // the container or runtime was lost whil
 // How long a removal waits for the release of the container's volumes, and how often it looks.
 constexpr std::chrono::seconds kReleaseWaitMax{5};
 constexpr std::chrono::milliseconds kReleasePollInterval{10};
+// How long an exec waits for the end of a copy's pause. Most last under a second.
+constexpr std::chrono::seconds kPauseWaitMax{60};
 
 drivers::ExecRequest exec_request(const std::string& exec_id, const ExecConfig& config) {
   drivers::ExecRequest request;
@@ -207,7 +209,7 @@ class NodeContainers final : public Containers {
   Result<std::string> exec_create(ExecConfig config) override {
     SKEP_TRY_ASSIGN(const std::shared_ptr<const Container> row,
                     node_.table.find(config.container_id));
-    if (row->state != ContainerState::running) return not_running(row->id);
+    if (!row->takes_exec()) return not_running(row->id);
     if (config.argv.empty()) return fail(ErrorKind::invalid, "No exec command specified");
     size_t bytes = config.user.size() + config.working_dir.size();
     for (const auto* list : {&config.argv, &config.env}) {
@@ -302,15 +304,29 @@ class NodeContainers final : public Containers {
     node_.table.publish(*row, "exec_die", {{"execID", exec_id}, {"exitCode", exit_code}});
   }
 
+  // Returns the process's id. A pause for a copy is skep's own doing, so it only delays an exec.
+  asio::awaitable<Result<int64_t>> start_between_pauses(const drivers::ExecRequest& request) {
+    const auto is_resumed = [](const Container& row) { return !row.is_paused_for_copy; };
+    if (!co_await node_.table.wait_until(request.id, is_resumed, kPauseWaitMax))
+      co_return fail(ErrorKind::conflict, "container " + request.id +
+                                              " is paused while its volume is copied; try again "
+                                              "when that backup has ended");
+    node_.table.change(request.id, [](Container& row) { ++row.execs_starting; });
+    const auto leave = [id = request.id](ContainerTable* table) {
+      table->change(id, [](Container& row) { --row.execs_starting; });
+    };
+    const std::unique_ptr<ContainerTable, decltype(leave)> is_counted(&node_.table, leave);
+    SKEP_CO_TRY(co_await node_.runtime.exec_create(request));
+    co_return co_await node_.runtime.exec_start(request.id, request.exec_id);
+  }
+
   asio::awaitable<Result<std::unique_ptr<ExecStreams>>> start_created_exec(
       std::string exec_id, std::shared_ptr<ExecProgress> exec,
       std::unique_ptr<FifoExecStreams> streams) {
     const std::string container = exec->state.config.container_id;
     drivers::ExecRequest request = exec_request(exec_id, exec->state.config);
     streams->describe(&request);
-    const Status made = co_await node_.runtime.exec_create(request);
-    Result<int64_t> started = made ? Result<int64_t>(int64_t{0}) : fail(made.error());
-    if (made) started = co_await node_.runtime.exec_start(container, exec_id);
+    Result<int64_t> started = co_await start_between_pauses(request);
     if (!started) {
       const ErrorKind kind = started.error().kind;
       const bool missing = kind == ErrorKind::not_found && node_.table.get(container) != nullptr;

@@ -54,7 +54,7 @@ Answer attach_container(Context& context, const Request& request, Exchange& exch
   SKEP_CO_TRY_ASSIGN(const auto container, context.containers.find(request.parameter("id")));
   SKEP_CO_TRY(may_enter(context, request, *container, "attaching to"));
   SKEP_CO_TRY_ASSIGN(const StreamRules rules, attach_rules(request, *container));
-  if (container->state == agent::ContainerState::paused) {
+  if (container->state == agent::ContainerState::paused && !container->is_paused_for_copy) {
     co_return fail(ErrorKind::conflict, "container " + container->name +
                                             " is paused, unpause the container before attach");
   }

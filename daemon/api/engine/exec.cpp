@@ -54,7 +54,7 @@ Status may_exec(const Context& context, const Request& request, const agent::Exe
 Answer create_exec(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const auto container, context.containers.find(request.parameter("id")));
   SKEP_CO_TRY_ASSIGN(agent::ExecConfig config, parse_config(request));
-  if (container->state != agent::ContainerState::running) {
+  if (!container->takes_exec()) {
     const std::string_view state = container_state(*container);
     std::string why = "not running";
     if (state == "paused") why = "paused, unpause the container before exec";

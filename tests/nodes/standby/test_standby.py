@@ -3,11 +3,12 @@
 SPDX-License-Identifier: Apache-2.0
 """
 import json
+import time
 
 import pytest
 
 from backups import Repository, back_up
-from harness import BUSYBOX, Matching, eventually, needs, node1
+from harness import BUSYBOX, Matching, Repeated, eventually, needs, node1
 from standbys import await_copy, cut_power, inside, needs_btrfs, places, pool_of, read_volume, serve, standby, volumes_on
 
 pytestmark = [needs_btrfs, pytest.mark.cluster(3)]
@@ -66,6 +67,21 @@ def test_a_volume_with_data_is_converted_by_one_command():
     assert standby("old")["Hostname"] == second.name
     assert inside("old", "cat /data/link; stat -c %h /data/link; stat -c %u /data") == "kept\n2\n70"
     node1.skep("service rm old")
+
+
+@pytest.mark.endurance
+def test_an_exec_waits_for_the_pause_in_which_two_volumes_get_their_snapshots():
+    serve("busy", volumes=("data", "more"))
+    first, _ = places("busy")
+    began, container, pauses = time.time(), first.container("busy"), set()
+
+    def has_paused_often():  # a node remembers only its newest events
+        pauses.update(line for line in first.api.text(f"/events?since={began}&until={time.time()}").splitlines() if '"unpause"' in line)
+        return len(pauses) >= 5
+
+    with Repeated(lambda: first.skep(f"exec {container} sh -c", "date >>/data/log"), 0) as execs:
+        eventually(lambda: has_paused_often() or not execs.is_alive(), within_s=120)
+    node1.skep("service rm busy")
 
 
 @pytest.mark.endurance
