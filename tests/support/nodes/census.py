@@ -35,7 +35,8 @@ find /sys/fs/cgroup -type d -path "*/skep/$(hostname)/*" -printf 'cgroup %P\n'
 find "$0/run" "$0/data" /run/containerd \
   \( -path '*/volumes/*/*' -o -name '*-json.log.*' -o -name former-logs -o -name io.containerd.runtime.v2.task \) -prune \
   -o ! -path '*/backup-cache/*' -printf 'file %p\n' -o -type f -printf 'file in backup-cache\n'
-for namespace in /proc/1/ns/net $(findmnt -rn -t nsfs -o TARGET | grep -F "$0/"); do
+mounted=$(findmnt -rn -t nsfs -o TARGET | { grep -F "$0/" || true; })
+for namespace in $(stat -Lc '%i %n' /proc/1/ns/net $mounted | awk '!seen[$1]++ {print $2}'); do  # each once
   nsenter --net=$namespace bash -eo pipefail -c '
     ip -br link | sed "s/[@ ].*//; s/^/link /"
     { ip rule; ip -4 route show table all; } | sed "s/^/route /"
