@@ -181,7 +181,7 @@ class Assessment {
 
   std::string services() {
     size_t all = 0, full = 0;
-    size_t stopped = 0;
+    size_t stopped = 0, starting = 0;
     bool has_jobs = false;
     report_.counts = count_tasks(view_);
     view_.each_service([&](const store::Row<model::Service>& service) {
@@ -191,9 +191,11 @@ class Assessment {
       stopped += labels.contains(std::string(model::kStoppedLabel));
       has_jobs |= service->job.has_value();
       all += !service->job;
-      full += !service->job && counts.running + counts.completed >= counts.desired;
-      for (Problem& problem : problems_of(view_, *service, counts, facts_.now))
-        report_.problems.push_back(std::move(problem));
+      const bool is_full = counts.running + counts.completed >= counts.desired;
+      full += !service->job && is_full;
+      std::vector<Problem> problems = problems_of(view_, *service, counts, facts_.now);
+      starting += !service->job && !is_full && problems.empty();
+      for (Problem& problem : problems) report_.problems.push_back(std::move(problem));
     });
     for (const scheduler::PlacementGroup& group : scheduler::groups_in(view_)) {
       const std::string why = scheduler::site_of(view_, group).why_apart(view_);
@@ -208,6 +210,7 @@ class Assessment {
     return all == 0
                ? "none"
                : share(full, all, "run all their tasks") + (has_jobs ? ", not counting jobs" : "") +
+                     (starting == 0 ? "" : fmt::format("; {} starting", starting)) +
                      (stopped == 0 ? "" : fmt::format("; {} stopped", stopped));
   }
 

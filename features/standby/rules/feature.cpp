@@ -94,12 +94,13 @@ bool lacks_volumes(const store::View& view, const model::Service& service) {
 // Empty if no service has the label.
 std::string assess(const store::View& view, model::WallTime now,
                    std::vector<status::Problem>& problems) {
-  size_t count = 0, current = 0;
+  size_t count = 0, current = 0, beginning = 0;
   for (const Set& set : sets_in(view)) {
     if (set.latest().retired) continue;
     const Standing standing = standing_of(view, set, now);
     if (standing.problem) problems.push_back(*standing.problem);
     ++count;
+    beginning += !standing.copy && !standing.problem;
     current += standing.copy &&
                (standing.state == Standing::State::ok || standing.state == Standing::State::moving);
   }
@@ -110,7 +111,9 @@ std::string assess(const store::View& view, model::WallTime now,
                         .what = service->name + " has nothing that a standby could copy",
                         .why = "mount a named local volume, or remove the label skep.standby"});
   }
-  return count == 0 ? "" : fmt::format("{} of {} up to date", current, count);
+  if (count == 0) return "";
+  return fmt::format("{} of {} up to date", current, count) +
+         (beginning == 0 ? "" : fmt::format("; {} being copied", beginning));
 }
 
 constexpr model::FeatureLabel kLabels[] = {
