@@ -13,6 +13,7 @@
 #include "cli/values.hpp"
 #include "core/base/printable.hpp"
 #include "core/base/text.hpp"
+#include "features/backup/job/job.hpp"
 #include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/json.hpp"
@@ -24,6 +25,7 @@ namespace {
 using cli::ellipsis, cli::Json, cli::now, cli::stripped, cli::text_at, cli::write_fully;
 
 constexpr std::chrono::minutes kReachTimeMax{1};
+constexpr std::chrono::seconds kReachSilenceMax{10};
 constexpr std::chrono::seconds kInterruptWait{10};  // for restic to remove its lock
 constexpr std::chrono::seconds kLockRetryPause{15};
 constexpr size_t kResticOutputBytesMax = 256 << 20;
@@ -155,6 +157,8 @@ Status Restic::reach() const {
     SKEP_TRY_ASSIGN(const std::string errors, process.errors_so_far());
     if (errors.find("bucket does not exist") != std::string::npos)
       return fail(ErrorKind::not_found, "the repository's bucket does not exist");
+    if (waited == kReachSilenceMax)
+      tell("The repository doesn't answer this node yet; trying for up to a minute.");
   }
   process.child.kill();
   return process.finish().map_error([](const Error& error) {

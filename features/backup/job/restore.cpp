@@ -120,7 +120,10 @@ class RestoreRun {
     } else {
       SKEP_TRY(carry_out());
     }
-    for (const RestoredImage& one : plan_.images) tell(verb + "image " + one.name + ".");
+    std::set<std::string> images;  // a name may have several builds
+    for (const RestoredImage& one : plan_.images) {
+      if (images.insert(one.name).second) tell(verb + "image " + one.name + ".");
+    }
     for (const std::string& name : plan_.services) tell(verb + "service " + name + ".");
     if (!request_.dry_run && !settings.is_on)
       tell("The backup settings aren't restored. Unless this is a drill, run `skep backup init`.");

@@ -304,7 +304,8 @@ class RestorePlanner {
     }
     const std::string former = substitutes_.hostname(home_of(item));
     if (!is_share && former != target.hostname)
-      plan_.note(target.hostname + " takes the place of " + former);
+      plan_.note(target.hostname + " takes the place of " + former +
+                 (wish_.substitutes.contains(former) ? "" : "; --substitute chooses another node"));
     for (const Holder& one : item.holders) {
       const NodeRow now = view_.node(present_node_of(one));
       if (now && now->id != home_of(item) && now->id != target.node) {
