@@ -24,6 +24,7 @@ from harness import DOCKER, Cluster, log_tails
 from traffic import Load
 
 USED_SEED = pytest.StashKey()
+failed_tests = set()  # their functions
 
 
 def pytest_addoption(parser):
@@ -72,10 +73,12 @@ def started_tests():
 
 @pytest.fixture(autouse=True)
 def earlier_tests(request, started_tests):
-    """Runs the tests that `@after` names, unless they have run."""
+    """Runs the tests that `@after` names, unless they have run. After one that failed, waiting for its state is futile."""
     def prepare(test):
         started_tests.add(test)
         for earlier in getattr(test, "earlier", ()):
+            if earlier in failed_tests:
+                pytest.fail(f"it builds on {earlier.__name__}, which failed", pytrace=False)
             if earlier not in started_tests:
                 prepare(earlier)
                 earlier(*map(request.getfixturevalue, inspect.signature(earlier).parameters))
@@ -128,9 +131,10 @@ def load():
 
 
 @pytest.hookimpl(hookwrapper=True)
-def pytest_runtest_makereport():
+def pytest_runtest_makereport(item):
     report = (yield).get_result()
     if report.failed:
+        failed_tests.add(item.function)
         report.sections.extend(log_tails())
         for machine in machines.all_machines():
             report.sections.extend(machine.log_tails())
