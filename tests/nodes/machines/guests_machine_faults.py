@@ -102,7 +102,7 @@ def test_an_upgrade_stops_at_a_bad_version_and_the_next_one_unlocks_the_manager(
 @after(test_a_second_run_finishes_the_cluster)
 def test_rm_takes_the_leader_out_but_abandons_no_volume_unasked(pair):
     one, two = pair
-    laptop.skep("machine rm node1", fails="promote another node first")
+    laptop.skep("machine rm node1", fails="no manager afterwards: .* promote one")
     laptop.skep("node promote node2")
     patiently(lambda: laptop.skep("node ls"), containing("Reachable"))
     one.run("skep volume create precious")

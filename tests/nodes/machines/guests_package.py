@@ -38,7 +38,7 @@ def test_the_package_is_installed_and_forms_a_cluster(boot):
     assert one.run("sysctl -n net.ipv4.neigh.default.gc_thresh3") == "262144"
     assert "skep-guard.service" in one.run("systemctl show -p After network-pre.target")
     assert one.run("stat -c '%G %a' /run/skep/skep.sock") == "skep 660"
-    assert one.run("skep plugin test --list /usr/lib/skep/plugins/volume-local.so") == Matching("^generic")
+    one.run("skep plugin test --list /usr/lib/skep/plugins/volume-local.so", fails="the SDK's archive has it", status=2)
     assert "not found" not in one.shell("ldd /usr/bin/skep* /usr/lib/skep/plugins/*.so")
     follow("Form the cluster")
     push(one, HTTPD)

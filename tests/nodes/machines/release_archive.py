@@ -136,4 +136,4 @@ def test_a_driver_is_written_with_the_sdks_archive_alone(tmp_path):
     for page in (tmp_path / "skep-sdk").rglob("*.md"):
         for link in re.findall(r"\]\((?!http|#)([^)#]+)", page.read_text()):
             assert (page.parent / link).exists(), page
-    assert "skep-plugin-test" not in run("tar", "-tf", archive())
+    assert "skep-plugin-test" not in map(os.path.basename, run("tar", "-tf", archive()).split())
