@@ -93,7 +93,10 @@ TEST_CASE("a playground that can't be inspected counts as up") {
   const skep::testing::TemporaryFolder folder;
   std::filesystem::create_symlink("other", folder.file("other"));  // a symlink loop
   CHECK(on_another_machine([&] {
-    if (!hide("/run")) return false;
+    if (!hide("/run") || !hide("/usr/local/bin")) return false;
+    // `up` first looks for these, and the unit tests don't install them.
+    for (const std::string program : {"containerd", "docker-registry", "runc"})
+      std::filesystem::create_symlink("/bin/false", "/usr/local/bin/" + program);
     std::ofstream(kOwnerFile) << folder.file("other") << "\n";
     const skep::Status started = up({.dir = folder.file("mine")}, {});
     return !started && started.error().message.find("already up in") != std::string::npos;
