@@ -8,6 +8,7 @@
 //   notify deaf | hears             the receiver stops getting messages, or gets them again
 //   notify flood N                  creates N services that no node suits
 //   notify leader                   another manager takes over
+//   notify upgrading | upgraded     an upgrade of skep begins, or ends
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -31,6 +32,14 @@ class NotifyScript {
     if (verb == "watch") return watch(world, words);
     if (verb == "leader") tracker_ = {};
     if (verb == "deaf" || verb == "hears") is_deaf_ = verb == "deaf";
+    if (verb == "upgrading" || verb == "upgraded") {
+      return world.ask([&](store::Draft& draft) {
+        model::Cluster cluster = *draft.cluster();
+        cluster.spec.hold_feature_level = verb == "upgrading";
+        draft.put(std::move(cluster));
+        return "";
+      });
+    }
     for (int count = verb == "flood" && words >> verb ? std::stoi(verb) : 0; count > 0; --count) {
       model::ServiceSpec spec = test::World::spec("s" + std::to_string(count), 1);
       spec.task.placement.emplace().constraints = {"node.labels.no==such"};
