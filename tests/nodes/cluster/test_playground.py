@@ -221,8 +221,8 @@ def test_a_folder_in_which_another_user_could_plant_programs_is_refused(scratch)
     run(SKEP, "playground", "start", 1, "--dir", scratch / "theirs", fails="belongs to another user")
 
 
-def test_without_cephs_packages_nothing_is_made(scratch):
-    hide_programs = 'mount -t tmpfs none "$0" && cp /bin/sh "$0" && mount --bind "$0" /usr/bin && exec "$@"'
-    run("unshare", "--mount", "sh", "-c", hide_programs, scratch, SKEP, "playground", "up", "--ceph", "--dir", DIR,
+def test_without_cephs_packages_nothing_is_made():
+    hide_program = 'if path=$(command -v "$0"); then mount --bind /dev/null "$path"; fi; exec "$@"'
+    run("unshare", "--mount", "sh", "-ec", hide_program, "ceph-mon", SKEP, "playground", "up", "--ceph", "--dir", DIR,
         fails="--ceph needs the packages .*: there is no program ceph-mon")
     assert not os.path.exists(DIR)
