@@ -81,10 +81,11 @@ def crash(name):
 def test_a_crashing_service_gives_one_message_and_one_all_clear(mail, hooks):
     with Inboxes(mail, hooks, delay_s=3) as inboxes:
         crash("web")
-        alarm = r"^CRITICAL: web runs 0 of 1 task, since .* UTC\. Run `skep service logs web`"
+        what = "web (runs 0 of 1 task|keeps failing)"  # the latter if the leader looks while a task is running
+        alarm = rf"^CRITICAL: {what}, since .* UTC\. Run `skep service logs web`"
         inboxes.get_only(alarm)
         node1.skep("service rm web")
-        inboxes.get_only(alarm, "^RESOLVED: web runs 0 of 1 task")
+        inboxes.get_only(alarm, f"^RESOLVED: {what}")
     assert "hush" not in str(inboxes.messages()) and receivers() == {}
     assert mail.mails()[-1].get_content().replace("\r", "").strip() == inboxes.texts()[-1].strip()
 
