@@ -9,7 +9,9 @@ import os
 import re
 import shutil
 import ssl
+import threading
 import urllib.parse
+from concurrent.futures import ThreadPoolExecutor
 from subprocess import STDOUT
 
 import pytest
@@ -19,6 +21,7 @@ from traffic import OUTSIDE, inside
 
 pytestmark = pytest.mark.cluster(2)
 WORK = node1.folder / "keys"
+THREADS = ThreadPoolExecutor(10)
 
 # Every route of the API must be in one of these two lists.
 OPEN = """
@@ -132,28 +135,34 @@ def vault():
     return found | {"images": ["vault-image"], "distribution": ["vault-image"]}
 
 
-class Key:
-    """Sends requests with a user's key. Of a stream, it returns what comes at once."""
+class Key(threading.local):
+    """Sends requests with a user's key, on one connection for each thread. Of a stream, it returns what comes at once."""
 
     def __init__(self, user):
-        self.tls = ssl.create_default_context(cafile=WORK / user / "ca.pem")
-        self.tls.load_cert_chain(WORK / user / "cert.pem", WORK / user / "key.pem")
+        tls = ssl.create_default_context(cafile=WORK / user / "ca.pem")
+        tls.load_cert_chain(WORK / user / "cert.pem", WORK / user / "key.pem")
+        self.link = http.client.HTTPSConnection(node1.address, 2376, context=tls)
 
     def ask(self, method, path, body=b"{}"):
-        with inside(OUTSIDE), contextlib.closing(http.client.HTTPSConnection(node1.address, 2376, context=self.tls, timeout=30)) as link:
-            link.request(method, path, None if method == "GET" else body, {"Content-Type": "application/json"})
-            socket = link.sock
-            if "/wait" in path:
-                socket.settimeout(1)
-            status, text = 200, b""
-            with contextlib.suppress(TimeoutError):
-                answer = link.getresponse()
-                status = answer.status
-                if answer.length is None:
-                    socket.settimeout(0.5)
-                while piece := answer.read1():
-                    text += piece
-            return status, text.decode(errors="replace")
+        with inside(OUTSIDE):
+            self.link.request(method, path, None if method == "GET" else body, {"Content-Type": "application/json"})
+        socket = self.link.sock
+        socket.settimeout(1 if "/wait" in path else 30)
+        status, text = 200, b""
+        with contextlib.suppress(TimeoutError):
+            answer = self.link.getresponse()
+            status = answer.status
+            if answer.length is not None:
+                return status, answer.read().decode(errors="replace")
+            socket.settimeout(0.5)
+            while piece := answer.read1():
+                text += piece
+        self.link.close()
+        return status, text.decode(errors="replace")
+
+    def ask_all(self, method, paths):
+        """Asks side by side, because each stream is waited for."""
+        return list(THREADS.map(lambda path: self.ask(method, path), paths))
 
 
 def fill(pattern, found):
@@ -173,6 +182,7 @@ def test_no_route_tells_anything_of_another_stack(vault):
     before = node1.get("/services/vault_app")["Version"], node1.running("vault_app")[0]["ID"]
     filters = urllib.parse.quote(json.dumps({"label": ["com.docker.stack.namespace=vault"]}))
     query = f"?stdout=1&stderr=1&logs=1&stream=0&since=1&all=1&status=1&verbose=1&path=/data/file&version={before[0]['Index']}"
+    selectors = "", f"&filters={filters}", "&stack=vault", "&service=vault_app", "&volume=vault_data", f"&node={node2}"
     for route in CLOSED:
         method, pattern = route.split(":")
         for path, _ in fill(pattern, own) + fill(f"/skep/v1/nodes/{node2}/engine{pattern}", {}):
@@ -186,14 +196,13 @@ def test_no_route_tells_anything_of_another_stack(vault):
             status, text = key.ask(method, path + query)
             assert (status, text.replace(name, decoy)) == key.ask(method, path.replace(name, decoy) + query), route
             assert not hidden.search(text.replace(name, "")), route
-        for more in ("", f"&filters={filters}", "&stack=vault", "&service=vault_app", "&volume=vault_data", f"&node={node2}"):
-            text = key.ask(method, pattern + query + more)[1] if "{" not in pattern else ""
+        for more, (_, text) in zip(selectors, key.ask_all(method, [pattern + query + one for one in selectors if "{" not in pattern])):
             assert not hidden.search(text.replace(more.partition("=")[2] or "\0", "") if '"message"' in text else text), route + more
 
     # What it may see works, and has nothing of the other stack either. Routes that remove come last.
     for route in sorted(OPEN, key=lambda one: (not one.startswith("GET"), one.startswith("DELETE") or "stop" in one)):
         method, pattern = route.split(":")
-        answers = [key.ask(method, path + query) for path, _ in fill(pattern, own | {"nodes": [node2.name]})]
+        answers = key.ask_all(method, [path + query for path, _ in fill(pattern, own | {"nodes": [node2.name]})])
         assert not hidden.search(str(answers)), route
         if method == "GET" and not re.search("distribution|leases|folder|history$", route):
             assert answers[0][0] == 200 or answers[1][0] == 200, (route, answers)
@@ -263,7 +272,7 @@ def test_what_is_outside_needs_a_grant_and_the_refusal_prints_it(vault):
     node1.skep("user grant ci port:8080-8081 network:vault_default")
     for more in {"ports": ["8080:80"]}, {"labels": {"skep.https": "vault.test:80"}}:
         assert not re.search("vault[^.]", deploy(stack_file("shop", **more), fails="is taken"))
-    deploy(with_external("networks", "vault_default", networks=["other"], ports=["8081:80"]))
+    deploy(with_external("networks", "vault_default", networks=["other"], ports=["8081:80"], command="httpd -f"))
     ci("network rm vault_default", fails="isn't one of your stacks' own")
     node1.skep("user revoke ci port:8080-8081 network:vault_default")
     rolls_back = stack_file("shop")
