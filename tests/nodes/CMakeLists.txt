@@ -37,6 +37,7 @@ endforeach()
 
 # The walkthrough.
 skep_isolated_test(walkthrough_docker 600 bash ${here}/manual/walkthrough_docker_test.sh)
+set_tests_properties(walkthrough_docker PROPERTIES COST 70)  # the longest starts first, so that it doesn't run alone in the end
 foreach(name ceph firewalls skep)
   skep_isolated_test(walkthrough_${name} 1200 bash ${here}/manual/walkthrough_${name}_test.sh)
   skep_tier(endurance walkthrough_${name})

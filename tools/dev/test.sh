@@ -34,7 +34,9 @@ print_seeds() {
 
 closing_line() { python3 tools/count_tests.py "$results"/*.xml; }
 
-quick_tests() { run_ctest "${1:-unit}" "${2:-out/build}" -L "${3:-unit|script}" -j "$(nproc)"; }
+# quick_tests [NAME [BUILD_FOLDER [LABELS [JOBS]]]]: by default one job more than processors, because the longest suites
+# mostly wait for timers.
+quick_tests() { run_ctest "${1:-unit}" "${2:-out/build}" -L "${3:-unit|script}" -j "${4:-$(($(nproc) + 1))}"; }
 
 run_tests() {
   [[ ${1:-} =~ ^(|--all|--release|--no-root)$ ]] && (($# <= 1)) || die "test takes one of --all, --release and --no-root"

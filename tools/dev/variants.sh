@@ -69,7 +69,7 @@ sanitized() {
   options+=":handle_sigill=0:external_symbolizer_path=/usr/bin/llvm-symbolizer-$clang"
   local -x ASAN_OPTIONS=$options:detect_stack_use_after_return=1 UBSAN_OPTIONS=print_stacktrace=1
   local -x TSAN_OPTIONS=$options:second_deadlock_stack=1:die_after_fork=0:atexit_sleep_ms=0
-  test_timeout_s=900 quick_tests "$name" "out/$name" unit  # the planner's tests need 300 s under asan on a slow machine
+  test_timeout_s=900 quick_tests "$name" "out/$name" unit "$(nproc)"  # the planner's tests need 300 s under asan on a slow machine
   if [[ $name == asan ]]; then
     as_root="as_root env ASAN_OPTIONS=$ASAN_OPTIONS UBSAN_OPTIONS=$UBSAN_OPTIONS" \
       run_ctest asan-clusters out/asan -R '^(sim_cluster_repeats|walkthrough_docker|walkthrough_ceph)$'
