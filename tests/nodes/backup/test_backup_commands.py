@@ -28,7 +28,6 @@ def back_up_texts(file, *texts):
         yield back_up()
 
 
-@pytest.mark.daily
 def test_a_pinned_backup_of_a_bound_folder_fills_a_staging_copy_and_is_removed(repository, tmp_path):
     site = tmp_path / "site"
     site.mkdir()

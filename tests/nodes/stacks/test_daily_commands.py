@@ -113,7 +113,7 @@ def test_a_stopped_stack_keeps_its_numbers_of_replicas(project):
 
 
 def test_the_cause_of_a_crash_loop_outlives_the_history(project):
-    project.service("db", "./data:/data", deploy={"restart_policy": {"delay": "100ms"}},
+    project.service("db", "./data:/data", deploy={"restart_policy": {"delay": "100ms"}, "update_config": {"monitor": "100ms"}},
                     command="sh -c 'if [ -e /data/lock ]; then echo stale lock; else touch /data/lock; echo the Cause; fi; exit 1'")
     project.deploy("-d")
     db, seen = f"{project.name}_db", set()
@@ -131,6 +131,7 @@ def test_the_cause_of_a_crash_loop_outlives_the_history(project):
     node1.skep("swarm update --task-history-limit 5")
 
 
+@pytest.mark.endurance
 def test_services_whose_health_checks_need_each_other_come_up(project):
     for name, other in ("ab", "ba"):
         project.services[name] = {"image": HTTPD, "stop_signal": "KILL", "healthcheck": {"test": f"wget -qO- http://{other}/who", "interval": "1s"}}

@@ -129,6 +129,7 @@ def test_data_outlives_its_tasks_and_is_shared_on_a_node():
     assert not path.exists()
 
 
+@pytest.mark.endurance
 def test_mounts_and_their_users_outlast_skepd_and_the_driver():
     def mounts():
         return node1.shell("cat /proc/mounts").count(f" {path} ")
