@@ -45,6 +45,8 @@ def sites():
         (PROJECT / "bin" / name).symlink_to("busybox")
     (PROJECT / "zeros").write_bytes(bytes(20_000_000))
     (PROJECT / "Dockerfile").write_text(DOCKERFILE)
+    quick = {"deploy": {"update_config": {"monitor": "1s"}}}
+    (PROJECT / "compose.override.yaml").write_text(yaml.safe_dump({"services": {"web": quick, "db": quick}}))
     (PROJECT / ".gitignore").write_text("key.txt\n*.dockercontext\n")
     run("sh", "-ec", f"git init -q shop; mkdir -p skep/bin; ln -s {SKEP} skep/bin; tar -czf skep.tar.gz skep", cwd=WORK)
     firewalls("lay_packages 1 nft")

@@ -93,7 +93,7 @@ def test_the_guide_to_a_password_is_followed_and_the_rule_can_be_removed(sites, 
     with reader(tmp_path) as shell:
         shell.follow(pages.read("guides/protect-a-page.md", "Ask for a password"))
         shell.follow(pages.read("guides/protect-a-page.md", "Protect only a part"))
-    node1.skep("service update -q --label-rm skep.https.users wiki_web")
+    node1.skep("service update -d --label-rm skep.https.users wiki_web")
     eventually(lambda: ask("/who/", host="wiki.home.arpa")[0] != 401 and ask("/", host="wiki.home.arpa")[0] != 401)
     node1.skep("stack rm wiki")
 

@@ -86,8 +86,8 @@ def in_task(service, command):
                                      pytest.param("docker", marks=pytest.mark.daily)])
 def test_a_second_deploy_sends_only_the_layers_that_changed(relay, builder):
     node1.run("ln -sf", "/run/dockerd.sock" if builder == "docker" else node1.socket, "/run/docker.sock")
-    project = Project(relay, builder, """{a: {deploy: {placement: {constraints: [node.role==worker]}}, build: {args: [WORD=text],
-        labels: [a=b], pull: false, shm_size: 1m, extra_hosts: [a=10.0.0.1], ulimits: {nofile: 999}}}}""", builder)
+    project = Project(relay, builder, """{a: {deploy: {placement: {constraints: [node.role==worker]}, update_config: {monitor: 100ms}},
+        build: {args: [WORD=text], labels: [a=b], pull: false, shm_size: 1m, extra_hosts: [a=10.0.0.1], ulimits: {nofile: 999}}}}""", builder)
     assert f"with {builder}" in project.deploy()
     assert relay.sent > LARGE_BYTES
     service = f"{builder}_a"

@@ -3,7 +3,7 @@
 #
 # Sourced by one script per CLI: `program` is docker or skep, located in `command_folder`. The steps don't depend on
 # which, so both must behave the same. `type N WORDS...` types a line at node N. Cutting node 2's power simulates
-# `shutdown -r now`.
+# `shutdown -r now`. `monitor` may hold an option that shortens the five seconds for which each change is watched.
 # SPDX-License-Identifier: Apache-2.0
 
 prefix=$SKEP_PLAYGROUND_PREFIX
@@ -85,7 +85,7 @@ watch_a_deployment() {
 }
 
 run_a_service() {
-  says 'converged$' type 1 service create --name web_server httpd
+  says 'converged$' type 1 service create ${monitor:+"$monitor"} --name web_server httpd
   says '^ID +NAME +MODE +REPLICAS +IMAGE +PORTS *$' type 1 service ls
   says '^[0-9a-z]{12} +web_server +replicated +1/1 +httpd:latest *$' type 1 service ls
   says '^ID +NAME +IMAGE +NODE +DESIRED STATE +CURRENT STATE +ERROR +PORTS *$' type 1 service ps web_server
@@ -162,7 +162,7 @@ node_of() { type 1 service ps -f desired-state=running --format '{{.Node}}' "$1"
 reach_it() {
   local node address before
   expect web_server type 1 service rm web_server
-  says 'converged$' type 1 service create --name web_server --replicas=2 httpd
+  says 'converged$' type 1 service create ${monitor:+"$monitor"} --name web_server --replicas=2 httpd
   node=$(node_of web_server)
   address=$(type "$node" inspect -f '{{.NetworkSettings.IPAddress}}' "$(type "$node" ps -q -f name=web_server | sed -n 1p)")
   says 'It works!' on "$node" curl -sS --max-time 3 "http://$address/"
@@ -205,8 +205,8 @@ find_it() {
   says '^Status: .* for busybox:1.28.3$' type 1 pull busybox:1.28.3
   says '^[0-9a-z]{25}$' type 1 network create --driver overlay myapp_net
   for node in 1 2 3; do wait_until 5 says ' myapp_net +overlay +swarm$' type $node network ls; done
-  says 'converged$' type 1 service create --name my_web --replicas=3 --network myapp_net httpd:2.4.34
-  says 'converged$' type 1 service create --name test --network myapp_net busybox:1.28.3 sleep 10000000
+  says 'converged$' type 1 service create ${monitor:+"$monitor"} --name my_web --replicas=3 --network myapp_net httpd:2.4.34
+  says 'converged$' type 1 service create ${monitor:+"$monitor"} --name test --network myapp_net busybox:1.28.3 sleep 10000000
   virtual_ip=$(type 1 service inspect -f '{{range .Endpoint.VirtualIPs}}{{.Addr}}{{end}}' my_web | cut -d/ -f1)
   says "^64 bytes from $virtual_ip: seq=2 " in_test ping -c 3 my_web
   expect 3 wc -l < <(addresses_of tasks.my_web)
@@ -262,12 +262,12 @@ keep_its_data() {
   local htdocs=/usr/local/apache2/htdocs first second node
   says 'converged$' type 1 service update --publish-rm 80 web_server
   says 'rexray.* (true|ready)' type 1 plugin ls
-  says 'converged$' type 1 service create --name my_web --publish 8080:80 \
+  says 'converged$' type 1 service create ${monitor:+"$monitor"} --name my_web --publish 8080:80 \
     --mount type=volume,volume-driver=rexray,source=web_data,target=/usr/local/apache2/htdocs httpd:2.4.34
   first=$(node_of my_web)
   says '^rexray +web_data$' type "$first" volume ls
   says 'Source:\s+web_data$' type 1 service inspect --pretty my_web
-  for node in 1 2 3; do says 'It works!' web "10.77.0.1$node:8080"; done
+  for node in 1 2 3; do wait_until 5 says 'It works!' web "10.77.0.1$node:8080"; done
 
   # `script` provides the terminal.
   paste "$first" "script -qec '$program exec -it $(type "$first" ps -q -f name=my_web) sh' /dev/null" \

@@ -4,6 +4,7 @@
 source "$(dirname "$0")/../../support/nodes/lib.sh"
 
 program=docker
+monitor=--update-monitor=1s
 command -v docker >/dev/null || skip "there is no docker command"
 command_folder=$(dirname "$(command -v docker)")
 source "$(dirname "$0")/walkthrough_body.sh"
