@@ -288,7 +288,19 @@ class SpecPass {
     return expected;
   }
 
-  // Places the task on `node` if that passes the filters.
+  // Leaves the task pending if a removed service still uses one of its local volumes on `node`.
+  // Returns whether it did. That holds for a task that could run anywhere too: otherwise it would
+  // take the room of one that is waiting here for its data.
+  bool queue_behind_removed_service(const store::Row<Task>& task, model::NodeId node) {
+    const store::Row<Task> former = removed_sharing_service(draft_, *task, node);
+    if (!former || store::is_silent(draft_, node)) return false;
+    leave_pending(task,
+                  "waiting for a task of the removed service " + former->service_name + " to stop",
+                  {}, ConditionKind::awaits_stop);
+    return true;
+  }
+
+  // Places the task on `node`, or queues it there, if that passes the filters.
   bool try_node(const store::Row<Task>& task, model::NodeId node, Refusals& refused,
                 ExpectedVolumes expected = {}) {
     const auto load = loads_.all().find(node);
@@ -298,7 +310,7 @@ class SpecPass {
                           ? model::moves_with_its_data(draft_, at_node(*task, node, now_))
                           : task->returns_to == node;
     if (!refused.passes(demand_, offer)) return false;
-    assign(task, node, std::move(expected));
+    if (!queue_behind_removed_service(task, node)) assign(task, node, std::move(expected));
     return true;
   }
 
@@ -306,13 +318,6 @@ class SpecPass {
   // if something else keeps it from that node.
   bool place_or_queue(const store::Row<Task>& task, const store::Row<model::Node>& node,
                       Refusals& refused) {
-    const store::Row<Task> former = removed_sharing_service(draft_, *task, node->id);
-    if (former && !store::is_silent(draft_, former->node)) {
-      leave_pending(
-          task, "waiting for a task of the removed service " + former->service_name + " to stop",
-          {}, ConditionKind::awaits_stop);
-      return true;
-    }
     if (try_node(task, node->id, refused, volumes_at(node, *task))) return true;
     if (!fits_soon(draft_, demand_, *task, node)) return false;
     leave_pending(task, "waiting for a task on " + node->description.hostname + " to stop", {},
@@ -451,6 +456,7 @@ class SpecPass {
                            now_);
       const model::NodeId node = reason.empty() ? candidates->best() : model::NodeId();
       if (node) {
+        if (queue_behind_removed_service(task, node)) continue;
         assign(task, node, {});
         candidates->placed();
         continue;

@@ -70,8 +70,8 @@ bool may_fit(const store::View& view, const NodeLoads& loads, const model::SpecK
 void enforce(store::Draft& draft, model::NodeId node, model::WallTime now,
              const std::function<bool(const model::Task&)>& is_moved);
 
-// Whether the pending task is tied to a node, by its volumes or its placement group, and will be
-// placed there as soon as another task has stopped. That task may belong to any service.
+// Whether the pending task will be placed as soon as another task has stopped, on the node that it is
+// tied to or that was chosen for it. That task may belong to any service.
 bool waits_for_a_stop(const model::Task& task);
 
 // Handles a new task `next` that fits on no node: places it on the node of the task `old` if it
