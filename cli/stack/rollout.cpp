@@ -76,7 +76,8 @@ std::map<std::string, SlotSummary> slots_in(const Json& service, const Json& tas
                      !old_failures.contains(text_at(task, "/ID"));
     if (has_failed(task)) slot.error = error;
     if (wanted && (is_job || state != "running")) {
-      slot.doing = error.empty() ? state : error;
+      const auto listener = condition_text(task, model::ConditionKind::awaits_listener);
+      slot.doing = error.empty() ? listener.value_or(state) : error;
       if (hides_name && condition_text(task, model::ConditionKind::probe_failed))
         slot.doing +=
             " (its name leads nowhere until it is healthy, unless it has the label "

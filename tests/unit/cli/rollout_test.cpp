@@ -32,6 +32,7 @@ struct WatchedStack {
         task["ServiceID"] = name;
         task["Slots"] = slots;
         if (state == "pending") task["Conditions"]["fits_no_node"] = "";
+        if (state == "starting") task["Conditions"]["awaits_listener"] = "waiting for a listener";
         if (name == "app" && !warning.empty())
           task["Conditions"]["required_ports_closed"] = warning;
         task["Version"]["Index"] = version;
@@ -69,6 +70,10 @@ TEST_CASE_METHOD(WatchedStack,
   SECTION("it crashes again") {
     CHECK(poll(14, "failed failed failed ready") == "app has failed: exit 1");
   }
+}
+
+TEST_CASE_METHOD(WatchedStack, "a deploy says that a task waits for a listener on its port") {
+  CHECK(poll(601, "starting") == "app wasn't up in time: 0/1, waiting for a listener");
 }
 
 TEST_CASE_METHOD(WatchedStack, "a program that isn't restarted is judged by its exit code") {
