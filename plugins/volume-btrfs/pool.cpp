@@ -1,6 +1,6 @@
 // The file grows when btrfs has little *unallocated* space. That falls as soon as a program writes,
-// whereas statvfs() changes only when the data reaches the disk. And without unallocated space, btrfs
-// can't extend its metadata, however much statvfs() shows.
+// whereas statvfs() changes only when btrfs has recorded the data. And without unallocated space,
+// btrfs can't extend its metadata, however much statvfs() shows.
 // SPDX-License-Identifier: Apache-2.0
 #include "pool.hpp"
 
@@ -104,7 +104,8 @@ Loop attach_loop(const fs::path& file) {
                                         "folder on btrfs");
 }
 
-// The bytes that programs have written, and that statvfs() doesn't count yet.
+// The bytes that programs have written, and that statvfs() doesn't count yet: those in the page cache,
+// and those that have their place on the disk but wait for btrfs's next commit, such as direct writes.
 int64_t pending_bytes(const Descriptor& folder) {
   btrfs_ioctl_fs_info_args info{};
   if (ioctl(folder.get(), BTRFS_IOC_FS_INFO, &info) != 0) return 0;
@@ -114,7 +115,9 @@ int64_t pending_bytes(const Descriptor& folder) {
     for (const int digit : {info.fsid[at] >> 4, info.fsid[at] & 15})
       path += "0123456789abcdef"[digit];
   }
-  return std::atoll(os::read_or_empty(path + "/allocation/data/bytes_may_use").c_str());
+  path += "/allocation/data/bytes_";
+  return std::atoll(os::read_or_empty(path + "may_use").c_str()) +
+         std::atoll(os::read_or_empty(path + "reserved").c_str());
 }
 
 }  // namespace

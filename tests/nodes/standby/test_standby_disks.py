@@ -16,17 +16,17 @@ def test_the_driver_passes_the_kit(tmp_path):
     assert printed == Matching(r"^ok +volume\.snapshot\.bad-stream")
 
 
-def give_disk(node, kind, free_mib):
+def give_disk(node, kind, free_mib, options="loop"):
     """Puts the driver's folder on a disk of 16 GiB, which is sparse and nearly full."""
     node.shell(f"""set -e; cd {node.folder}; truncate -s 16G disk; mkfs.{kind} -q disk; mkdir -p {pool_of(node).parent}
-        mount -o loop disk {pool_of(node).parent}; cd {pool_of(node).parent}
+        mount -o {options} disk {pool_of(node).parent}; cd {pool_of(node).parent}
         fallocate -l $(($(df -m --output=avail . | tail -1) - {free_mib}))M filler; sync -f .""")
 
 
-def serve_on(node, name):
+def serve_on(node, name, *options):
     other = node3 if node == node2 else node2
     node1.set_availability(other, "pause")
-    serve(name)
+    serve(name, *options)
     node1.set_availability(other, "active")
 
 
@@ -60,3 +60,12 @@ def test_a_full_standby_keeps_its_last_copy_and_a_full_node_gives_its_snapshots_
     await_copy("db")
     node1.skep("standby switch db")
     assert inside("db", "cat /data/file; stat -c %s /data/first") == "later\n300000000"
+
+
+def test_direct_writes_count_before_btrfs_commits_them(new_cluster):
+    new_cluster(3)
+    give_disk(node2, "btrfs", 1900, "loop,commit=300")
+    serve_on(node2, "db", "--label skep.standby=1h")  # a snapshot would commit them
+    places("db")
+    node2.shell(f"dd if=/dev/zero of={pool_of(node2).parent}/volumes/db_data/_data/table bs=1M count=700 oflag=direct")
+    eventually(node2.log.read_text, Matching("so a snapshot of db_data was deleted"))
