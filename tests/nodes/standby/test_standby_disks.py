@@ -57,9 +57,12 @@ def test_a_full_standby_keeps_its_last_copy_and_a_full_node_gives_its_snapshots_
     inside("db", "dd if=/dev/zero of=/data/second bs=1000000 count=900 conv=notrunc,fsync")
     assert "so a snapshot of db_data was deleted" in node2.log.read_text()
     inside("db", "rm /data/second; echo later >/data/file")
-    await_copy("db")
+    # The base is gone, so a whole copy must fit beside the last one, which may have a part of the second file.
+    node3.shell(f"cd {pool_of(node3).parent}; truncate -s -600M filler; sync -f .")
+    await_copy("db", within_s=120)  # after several failures, attempts are half a minute apart
     node1.skep("standby switch db")
     assert inside("db", "cat /data/file; stat -c %s /data/first") == "later\n300000000"
+    eventually(lambda: node3.shell(f"ls -A {pool_of(node3).parent}/volumes"), "db_data")  # the failed attempts have left nothing
 
 
 def test_direct_writes_count_before_btrfs_commits_them(new_cluster):
