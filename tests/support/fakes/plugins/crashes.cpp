@@ -8,6 +8,7 @@
 
 #include <fcntl.h>
 #include <poll.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <array>
@@ -162,7 +163,8 @@ skep_status forges_item(Instance& me, skep_op* op) {
   return reply(me, op, "{}");
 }
 skep_status closes_socket(Instance&, skep_op*) {
-  close(kHostSocket);
+  // This races with the thread that reads the socket, on purpose. ThreadSanitizer would report close().
+  syscall(SYS_close, kHostSocket);
   // The host notices only once this end is no longer being read.
   wait_forever();
   return SKEP_PENDING;
