@@ -37,11 +37,14 @@ endforeach()
 
 # The walkthrough.
 skep_isolated_test(walkthrough_docker 600 bash ${here}/manual/walkthrough_docker_test.sh)
-set_tests_properties(walkthrough_docker PROPERTIES COST 70)  # the longest starts first, so that it doesn't run alone in the end
 foreach(name ceph firewalls skep)
   skep_isolated_test(walkthrough_${name} 1200 bash ${here}/manual/walkthrough_${name}_test.sh)
   skep_tier(endurance walkthrough_${name})
 endforeach()
+
+# The longest start first, so that none runs alone in the end.
+set_tests_properties(walkthrough_docker nodes_ci nodes_daily_commands nodes_https nodes_https_rules nodes_laptop nodes_notify
+  nodes_stack_keys nodes_standby PROPERTIES COST 70)
 
 # Whole nodes in a guest kernel. The slow clock lengthens every deadline alike: the test's, the playground's and skepd's.
 set(guest 2300 --slow 5 --mem 3072 bash)

@@ -34,9 +34,9 @@ print_seeds() {
 
 closing_line() { python3 tools/count_tests.py "$results"/*.xml; }
 
-# quick_tests [NAME [BUILD_FOLDER [LABELS [JOBS]]]]: by default one job more than processors, because the longest suites
-# mostly wait for timers.
-quick_tests() { run_ctest "${1:-unit}" "${2:-out/build}" -L "${3:-unit|script}" -j "${4:-$(($(nproc) + 1))}"; }
+# quick_tests [NAME [BUILD_FOLDER [LABELS [JOBS]]]]: by default three jobs more than processors, because the three
+# longest suites only wait for timers.
+quick_tests() { run_ctest "${1:-unit}" "${2:-out/build}" -L "${3:-unit|script}" -j "${4:-$(($(nproc) + 3))}"; }
 
 run_tests() {
   [[ ${1:-} =~ ^(|--all|--release|--no-root)$ ]] && (($# <= 1)) || die "test takes one of --all, --release and --no-root"
@@ -53,8 +53,9 @@ run_tests() {
 
 # usual_tests ALL
 usual_tests() {
-  local all=$1 later_tiers='endurance|release'
-  [[ -z $all ]] || later_tiers=release
+  # The first tier's clusters mostly wait, so three share two processors. Those of --all are under load.
+  local all=$1 later_tiers='endurance|release' clusters=3
+  [[ -z $all ]] || later_tiers=release clusters=2
   later_packages=$node_test_packages$browser_packages${all:+$client_packages$dns_packages$'\n'$ceph_packages} build
   begin_tests
   fetch_docker_client
@@ -82,7 +83,7 @@ usual_tests() {
     when_idle build_both_sanitized >out/sanitized.log 2>&1 &
   fi
   quick_tests unit out/build 'unit|script|sim|tidy'
-  as_root=as_root run_ctest integration out/build -L 'integration|nodes' -LE "$later_tiers" -j 2
+  as_root=as_root run_ctest integration out/build -L 'integration|nodes' -LE "$later_tiers" -j $clusters
   [[ $all ]] || return 0
   wait
   sanitized asan address,undefined

@@ -7,4 +7,4 @@ skep_suite(agent_test world.cpp task_test.cpp restart_test.cpp containers_test.c
   networks_test.cpp cluster_volumes_test.cpp host_ports_test.cpp sidecars_test.cpp
   LINK skep_agent skep_test_features SQLite::SQLite3 ZLIB::ZLIB)
 add_test(NAME unit.agent COMMAND ${CMAKE_SOURCE_DIR}/tests/unit/in_user_namespace.sh $<TARGET_FILE:agent_test>)
-set_tests_properties(unit.agent PROPERTIES LABELS unit)
+set_tests_properties(unit.agent PROPERTIES LABELS unit COST 60)  # a long suite starts early

@@ -5,3 +5,4 @@ skep_suite(manager_test assignments_test.cpp demotion_test.cpp expiry_test.cpp
   writes_test.cpp catch_up_test.cpp ${CMAKE_SOURCE_DIR}/tests/support/fakes/next_level.cpp
   LINK skep_session skep_manager skep_faulty_disk
   TEST unit.manager)
+set_tests_properties(unit.manager PROPERTIES COST 40)  # a long suite starts early
