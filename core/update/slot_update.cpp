@@ -176,6 +176,8 @@ Swap SlotUpdate::judge_swap(const Task& old, const Task& next, bool may_go_down)
   if (progress_of(next, pass_) >= TaskState::running) return Swap::stop;
   if (next.status.state >= TaskState::ready) {
     if (!starts_after(next, old)) return Swap::keep;
+    // An earlier stop-first update made the new task wait. adopt() is about to replace it.
+    if (pass_.is_adopting() && pass_.config.order == UpdateOrder::start_first) return Swap::keep;
     // The new task must wait for the old one to stop. If the old task's node is down, it wouldn't
     // get the order to stop, and both tasks could end up running. So don't swap yet.
     if (draft_.node(old.node)->is_down()) return Swap::keep;
