@@ -64,17 +64,23 @@ bool is_current(const store::View& view, const model::Service& service, const mo
 
 // Whether a task of the dependency's current version has come far enough, or it wants none. One
 // entry may record that a task runs and then stop it, so a task also counts if it was wanted
-// `before`.
+// `before`. It may also record that a task runs and then roll the dependency back, because another
+// task has failed. The version that was current `before` then counts too.
 bool has_run(const store::View& before, const store::View& view,
              const model::Dependency& dependency) {
   const store::Row<model::Service> service = view.service_by_name(dependency.service);
   if (!service) return false;
   const bool must_end = dependency.condition == model::Dependency::Condition::completed;
   bool has = slots_wanted(view, *view.spec_of(*service)) == 0;
+  const store::Row<model::Service> earlier = before.service(service->id);
+  const bool fell_back = earlier && earlier->spec_version != service->spec_version &&
+                         model::is_automatic_rollback(*service);
   view.each_task_of_service(service->id, [&](const TaskRow& task) {
+    const bool counts = is_current(view, *service, *task) ||
+                        (fell_back && task->spec_version == earlier->spec_version);
     const bool runs = task->status.state == TaskState::running &&
                       (serves(task) || is_live(before.task(task->id)));
-    has |= is_current(view, *service, *task) && (is_complete(task) || (!must_end && runs));
+    has |= counts && (is_complete(task) || (!must_end && runs));
   });
   return has;
 }
