@@ -323,8 +323,15 @@ Status check_placement_group(const Decision& decision, const TaskRow& task) {
   if (!task->node || !is_live(task) || (before && before->node) || !is_grouped(view, task->service))
     return {};
   // A rollback may bring the service into the group later in the decision that placed this task.
+  // The task then has the earlier spec, unless it restarts a failed one: the rollback adopts those.
+  const auto has_just_ended = [&](const TaskRow& was) {
+    const TaskRow is = view.task(was->id);
+    return is_live(was) && (!is || is->ended());
+  };
   if (!is_grouped(decision.before, task->service) && model::is_rollback(decision.service) &&
-      !view.spec_of(*task)->labels.contains("skep.group"))
+      (!view.spec_of(*task)->labels.contains("skep.group") ||
+       std::ranges::any_of(decision.before.tasks_of_slot(task->service, task->slot),
+                           has_just_ended)))
     return {};
   const auto has_data = [&](const model::Service& one) {
     return is_grouped(view, one.id) && has_local_volume(*view.spec_of(one));
