@@ -324,14 +324,17 @@ Status check_placement_group(const Decision& decision, const TaskRow& task) {
     return {};
   // A rollback may bring the service into the group later in the decision that placed this task.
   // The task then has the earlier spec, unless it restarts a failed one: the rollback adopts those.
-  const auto has_just_ended = [&](const TaskRow& was) {
-    const TaskRow is = view.task(was->id);
-    return is_live(was) && (!is || is->ended());
+  const auto has_just_failed = [&](const TaskRow& was) {
+    const TaskRow is = view.task(was->id);  // without history, a task that fails is deleted at once
+    return is_live(was) && (!is || is->status.state == TaskState::failed ||
+                            is->status.state == TaskState::rejected);
   };
+  const bool is_adopted =
+      task->made_for.rollout && model::is_automatic_rollback(decision.service) &&
+      std::ranges::any_of(decision.before.tasks_of_slot(task->service, task->slot),
+                          has_just_failed);
   if (!is_grouped(decision.before, task->service) && model::is_rollback(decision.service) &&
-      (!view.spec_of(*task)->labels.contains("skep.group") ||
-       std::ranges::any_of(decision.before.tasks_of_slot(task->service, task->slot),
-                           has_just_ended)))
+      (is_adopted || !view.spec_of(*task)->labels.contains("skep.group")))
     return {};
   const auto has_data = [&](const model::Service& one) {
     return is_grouped(view, one.id) && has_local_volume(*view.spec_of(one));
