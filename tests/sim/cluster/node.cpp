@@ -158,13 +158,14 @@ void Node::stop(Stopped stopped) {
   });
 }
 
+// A run may end during a goodbye. The destructor then takes the session and the manager away.
 asio::awaitable<void> Node::say_goodbye(Stopped stopped) {
   const Status told = co_await agent::announce_restart(session_);
-  session_->stop();
+  if (session_) session_->stop();
   if (manager_ && !manager_->alone()) {
     const Time end = machines_.now() + 1s;
     manager_->hand_over();
-    while (manager_->leader() == node_id(host_) && machines_.now() < end) {
+    while (manager_ && manager_->leader() == node_id(host_) && machines_.now() < end) {
       co_await async::sleep_for(10ms);
     }
   }
