@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <fstream>
 #include <set>
 #include <tuple>
 #include <utility>
@@ -179,11 +180,12 @@ asio::awaitable<Result<ContainerController::Reload>> ContainerController::reload
   SKEP_CO_TRY_ASSIGN(const drivers::ContainerState state, co_await node_.runtime.inspect(id_));
   const auto limit = base::mono_time() + kHandlerWaitMax;
   while (!catches_signal(state.pid, signal)) {
-    if (base::mono_time() > limit)
-      co_return fail(ErrorKind::busy, "the program ignores its reload signal");
+    if (base::mono_time() > limit) co_return Reload::ignored;
     co_await changed().changed_within(kHandlerPause);
   }
   const std::set<std::string> workers = main_process_children(state.pid);
+  // The open file belongs to the present address space, and so reads as empty after an exec.
+  std::ifstream maps("/proc/" + std::to_string(state.pid) + "/maps");
   SKEP_CO_TRY(co_await node_.runtime.signal(id_, std::to_string(signal)));
   // The program has accepted the files if it starts a new worker. It gets more time for that while
   // it has no handler, because it is then still reading them.
@@ -195,7 +197,7 @@ asio::awaitable<Result<ContainerController::Reload>> ContainerController::reload
     if (!std::ranges::includes(workers, main_process_children(state.pid)))
       co_return Reload::accepted;
   }
-  co_return Reload::rejected;
+  co_return maps.peek() == std::ifstream::traits_type::eof() ? Reload::rejected : Reload::ignored;
 }
 
 asio::awaitable<Status> ContainerController::stop(std::string signal,

@@ -63,9 +63,10 @@ class ContainerController {
   // reason why the container will never start.
   asio::awaitable<Result<int64_t>> start();
   // Gives the running container its owner's current files, and sends it TaskSpec::reload_signal.
-  // The program has accepted them if it answers the signal by starting a new child process.
-  // Errors: the runtime's or a step's; busy if the process has had no handler for the signal for 5 s.
-  enum class Reload : uint8_t { accepted, rejected };
+  // The program has accepted them if it answers the signal by starting a new child process, and
+  // rejected them if it only executes itself again. It has ignored the signal if it does neither, or
+  // has no handler, for 5 s. Errors: the runtime's or a step's.
+  enum class Reload : uint8_t { accepted, rejected, ignored };
   asio::awaitable<Result<Reload>> reload();
   // Stops the process, if any, and waits for its exit. `signal` and `grace` default to the spec's
   // values. Errors: the runtime's.

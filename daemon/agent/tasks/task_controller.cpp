@@ -32,6 +32,10 @@ namespace {
 // every manager, and a check's output may differ every time.
 constexpr std::chrono::seconds kProbeReportPauseMin{5};
 
+// A program that ignores its reload signal for this long is stuck, and its task fails. It would
+// otherwise keep its old files for ever, such as a certificate that will expire.
+constexpr std::chrono::seconds kReloadsIgnoredMax{60};
+
 std::string exit_error(const ProcessExit& exit) {
   if (exit.vanished) return "container disappeared";
   if (!exit.failure.empty()) return exit.failure;
@@ -513,8 +517,15 @@ asio::awaitable<void> TaskController::reload_step() {
   auto kind = ConditionKind::reload_failed;
   if (version != reloaded_version_) {
     const Result<ContainerController::Reload> reloaded = co_await container_.reload();
+    const bool is_ignored = reloaded == ContainerController::Reload::ignored;
+    if (!is_ignored) reloads_ignored_since_.reset();
     if (reloaded == ContainerController::Reload::accepted) {
       reloaded_version_ = version;
+    } else if (is_ignored) {
+      done = fail(ErrorKind::busy, "the program ignores its reload signal");
+      if (!reloads_ignored_since_) reloads_ignored_since_ = base::mono_time();
+      if (goes_on() && base::mono_time() - *reloads_ignored_since_ >= kReloadsIgnoredMax)
+        set({ConditionKind::unhealthy, "unhealthy container: " + done.error().message});
     } else if (done && reloaded) {
       kind = ConditionKind::reload_rejected;
       done = fail(ErrorKind::invalid, "the program has rejected its new files");

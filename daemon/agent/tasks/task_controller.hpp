@@ -186,6 +186,7 @@ class TaskController final : private ContainerOwner {
   // What reload_step() has applied. Neither is stored: a restarted skepd applies everything again.
   uint64_t reloaded_version_ = 0;  // the spec version whose files the program was told to read
   bool reload_due_ = true;
+  std::optional<base::MonoTime> reloads_ignored_since_;
   Backoff delay_{node_.options.retry_first, node_.options.retry_max};
   base::MonoTime next_probe_report_;
   base::MonoTime next_look_;  // at its folders

@@ -158,6 +158,17 @@ def test_a_rejected_reload_is_reported_and_repeated(sites):
     eventually(lambda: "rejects" not in node1.skep("https ls"))
 
 
+def test_a_proxy_that_ignores_its_reload_signal_is_replaced(sites):
+    [stuck] = node1.running(PROXY)
+    serial = sites.serial("www.shop.test")
+    node1.run("kill -STOP", stuck["Status"]["ContainerStatus"]["PID"])  # its worker goes on serving
+    node1.skep("https renew www.shop.test")
+    eventually(lambda: node1.get(f"/tasks/{stuck['ID']}")["Status"].get("Err", ""), Matching("ignores its reload signal"))
+    eventually(lambda: [task for task in node1.running(PROXY) if task["ID"] != stuck["ID"]], within_s=180)
+    sites.wait_for("www.shop.test")
+    assert sites.serial("www.shop.test") != serial
+
+
 @pytest.mark.parametrize("order", ["start-first", "stop-first"])
 def test_an_update_of_a_site_loses_no_request(sites, order):
     deploy("news", web=site("old", "news.test:8000", order))
