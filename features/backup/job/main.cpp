@@ -29,10 +29,12 @@ Result<JobReport> open_or_create(const Work& work, const std::string& own_folder
   if ((work.job.request.repository.location + "/").starts_with(own_folder + "/"))
     return fail(ErrorKind::invalid, "skepd uses " + own_folder + " itself; choose another folder");
   const Status reached = work.restic.reach();
-  if (!reached && reached.error().kind != ErrorKind::unavailable &&
-      reached.error().kind != ErrorKind::not_found)
-    return fail(reached.error());
-  if (!reached) SKEP_TRY(work.restic.run({"init"}));  // which never replaces a repository
+  if (!reached && reached.error().kind == ErrorKind::unavailable)
+    return fail(reached.error().within(
+        "nothing was created; make sure that the manager may read that location"));
+  // `restic init` of 0.14 overwrites the key to all backups in a bucket that it fails to read.
+  if (!reached && reached.error().kind != ErrorKind::not_found) return fail(reached.error());
+  if (!reached) SKEP_TRY(work.restic.run({"init"}));
   keep_reserve(work);
   tell(reached ? "Opened the existing repository." : "Created the repository.");
   return JobReport();

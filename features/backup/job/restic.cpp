@@ -5,6 +5,7 @@
 
 #include <signal.h>
 
+#include <algorithm>
 #include <nlohmann/json.hpp>
 #include <thread>
 
@@ -33,6 +34,18 @@ constexpr size_t kResticErrorBytesMax = 64 << 10;
 constexpr size_t kResticReasonMax = 400;  // characters
 constexpr int kResticPipeBytes = 1 << 20;
 
+// Whether the store itself has said that the repository's file `config`, or its bucket, doesn't exist.
+// restic asks "Is there a repository at the following location?" after any failure to find that file.
+bool says_no_repository(const std::string& errors) {
+  return std::ranges::any_of(model::split(errors, '\n'), [](const std::string& line) {
+    const auto has = [&](const char* text) { return line.find(text) != std::string::npos; };
+    return (has("unable to open config file: ") || line.starts_with("Stat(<config/")) &&
+           (has("/config: no such file or directory") ||  // a folder
+            has(": file does not exist") ||               // SFTP
+            has("The specified key does not exist") || has("The specified bucket does not exist"));
+  });
+}
+
 // Makes one sentence of restic's standard error.
 Error restic_failure(const std::string& errors) {
   const auto has = [&](const char* text) { return errors.find(text) != std::string::npos; };
@@ -44,8 +57,9 @@ Error restic_failure(const std::string& errors) {
             "the repository's disk or the manager's is full; make room with `skep backup prune` or "
             "`skep backup rm`"};
   }
-  if (has("config: no such file") || (has("unable to open config file") &&
-                                      (has("file does not exist") || has("key does not exist"))))
+  if (says_no_repository(errors) && has("bucket does not exist"))
+    return {ErrorKind::not_found, "the repository's bucket does not exist"};
+  if (says_no_repository(errors))
     return {ErrorKind::not_found,
             "the manager finds no repository at that location; check that its disk is mounted, and "
             "what `skep backup inspect` shows"};
@@ -153,10 +167,9 @@ Status Restic::reach() const {
                   start({"--no-lock", "cat", "config"}, os::kNullDevice, os::kNullDevice));
   for (std::chrono::seconds waited{0}; waited < kReachTimeMax; ++waited) {
     if (process.child.wait_for(std::chrono::seconds(1))) return process.finish();
-    // restic 0.18 keeps retrying this for minutes, so `init` would never get to create the bucket.
+    // restic 0.18 retries a missing bucket for minutes, so `init` would never get to create it.
     SKEP_TRY_ASSIGN(const std::string errors, process.errors_so_far());
-    if (errors.find("bucket does not exist") != std::string::npos)
-      return fail(ErrorKind::not_found, "the repository's bucket does not exist");
+    if (says_no_repository(errors)) return fail(restic_failure(errors));
     if (waited == kReachSilenceMax)
       tell("The repository doesn't answer this node yet; trying for up to a minute.");
   }

@@ -28,7 +28,8 @@ class Restic {
                              std::chrono::minutes lock_wait);
 
   // Checks within a minute that the repository answers and that the password opens it. Changes
-  // nothing. Errors: denied for a wrong password; not_found; deadline; unavailable.
+  // nothing. Errors: denied for a wrong password; not_found only if the store has said that there is
+  // no repository; deadline; unavailable.
   Status reach() const;
   // Runs `restic WORDS`, and returns its standard output.
   Result<std::string> run(const Words& words) const;

@@ -1,0 +1,50 @@
+"""`skep backup init` creates a repository only where the store has said that there is none.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+import subprocess
+
+import pytest
+
+from backups import PASSWORD, sftp_repository
+from harness import needs, node1
+from s3 import KEYS, S3
+from sshd import SSHD
+
+pytestmark = [pytest.mark.cluster(1), needs("restic")]
+CREATED, OPENED, REFUSED = "Created the repository.", "Opened the existing repository.", "nothing was created"
+
+
+def init(*arguments, **options):
+    return node1.skep("backup init --password-file - --schedule @yearly", *arguments, input=PASSWORD + "\n",
+                      stderr=subprocess.STDOUT, **options)
+
+
+def test_a_bucket_that_refuses_reads_keeps_its_repository(tmp_path):
+    (tmp_path / "keys").write_text(KEYS)
+    with S3(node1) as store:
+        place = (store.url, "--env-file", tmp_path / "keys")
+        assert CREATED in init(*place)
+        before = dict(store.objects)
+        store.refuses_reads = True
+        init(*place, fails=f"{REFUSED}.*Access Denied")
+        assert store.objects == before
+        store.refuses_reads = False
+        assert OPENED in init(*place)
+        store.objects.clear()
+        assert CREATED in init(*place)
+
+
+def test_a_folder_with_a_damaged_repository_gets_no_new_one(tmp_path):
+    (tmp_path / "config").touch()
+    init(tmp_path, fails=f"{REFUSED}.*config file has zero size")
+    assert CREATED in init(tmp_path / "new")
+
+
+@pytest.mark.endurance
+@needs("ssh", SSHD / "sbin/sshd")
+def test_an_sftp_server_gets_a_repository_only_once_it_answers():
+    remote, known_hosts = sftp_repository(node1)
+    init(*remote, fails=f"{REFUSED}.*Host key verification failed")
+    assert CREATED in init(*remote, "--known-hosts", known_hosts)
+    assert OPENED in init(*remote, "--known-hosts", known_hosts)
