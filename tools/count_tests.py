@@ -2,17 +2,23 @@
 """Counts tests across all runners, from ctest's JUnit files.
 
 ctest sees a Catch2, pytest or unittest program as one test, so we use the counts from its summary instead. A test
-that cannot run here prints a line "SKIP: reason", and a whole program also exits with 77. Skipped tests are listed with
-their reason, and never count as passed. Failed tests are listed with their cause, because a CI system may keep only the
-end of the output. The last line is the count, and the exit code is 1 if a test failed or none ran.
+that cannot run here prints one of two lines, and a whole program also exits with 77:
 
-  count_tests.py FILE.xml...                   prints the slowest tests and the count
-  count_tests.py --write FILE.xml NAME OUTCOME makes a file of one test, for a runner that isn't ctest; OUTCOME is
-                                               "passed", "failed", or the reason why it was skipped
+  SKIP: reason      this machine can't run it: it needs root, a device, a feature of the kernel or another processor
+  MISSING: program  it needs something that ./dev installs or fetches; that is a failure if the variable CI is set
+
+Skipped tests are listed with their reason, and never count as passed. Failed tests are listed with their cause, because
+a CI system may keep only the end of the output. The last line is the count, and the exit code is 1 if a test failed or
+none ran.
+
+  count_tests.py FILE.xml...                            prints the slowest tests and the count
+  count_tests.py --write FILE.xml NAME OUTCOME [OUTPUT] makes a file of one test, for a runner that isn't ctest; OUTCOME
+                                                        is "passed", "failed" or "skipped"
 
 SPDX-License-Identifier: Apache-2.0
 """
 import collections
+import os
 import re
 import sys
 import xml.etree.ElementTree as ElementTree
@@ -22,7 +28,7 @@ SOME_FAILED = re.compile(r"^test cases:\s*(\d+)\s*\|(.*)$", re.M)
 UNITTEST_RAN = re.compile(r"^Ran (\d+) tests? in .*\n\n(.*)", re.M)
 PYTEST_RAN = re.compile(r"^((?:\d+ \w+(?:, )?)+) in [\d.]+s\b", re.M)
 # Inside a program the case's name follows in brackets. A case with sections or generators may say it several times.
-SKIP_LINE = re.compile(r"^\s*SKIP: *(.+?)(?: \[(.*)\])?$", re.M)
+SKIP_LINE = re.compile(r"^\s*(SKIP|MISSING): *(.+?)(?: \[(.*)\])?$", re.M)
 # The conformance kit also skips the cases that don't apply to a driver. Those aren't tests that could run elsewhere.
 KIT_LACKS_ROOT = re.compile(r"^skip  \S+ +(.*(?:\broot\b|this machine's network).*)$", re.M)
 # How Catch2, the simulators, pytest, unittest, the scripts and the sanitizers begin to report a failure.
@@ -55,14 +61,21 @@ def cause(output):
     return lines[start:start + CAUSE_LINES]
 
 
+def skips(output):
+    """A (kind, reason) for each case that was skipped."""
+    said = [(kind, reason) for kind, reason, _ in dict.fromkeys(SKIP_LINE.findall(output))]
+    return said or [("SKIP", reason) for reason in KIT_LACKS_ROOT.findall(output)[:1]]
+
+
 def count_case(case):
-    """(passed, failed, [reason skipped]) of one ctest test."""
+    """(passed, failed, [(kind, reason) skipped]) of one ctest test."""
     output = case.findtext("system-out", "")
-    reasons = [reason for reason, _ in dict.fromkeys(SKIP_LINE.findall(output))] or KIT_LACKS_ROOT.findall(output)[:1]
+    reasons = skips(output)
     status = case.get("status")
     if status in ("notrun", "disabled") or case.find("skipped") is not None:
         # Without a reason it is a failure, such as a program that was not built.
-        return (0, 0, reasons[-1:]) if reasons else (0, 1, [])
+        missing = [one for one in reasons if one[0] == "MISSING"]
+        return (0, 0, missing or reasons[-1:]) if reasons else (0, 1, [])
     cases, failed = program_counts(output) or (1, 0)
     if status == "fail" or case.find("failure") is not None:
         failed = max(failed, 1)  # after a crash, the summary is missing or doesn't include the crash
@@ -78,7 +91,14 @@ def count(paths):
             case_passed, case_failed, reasons = count_case(case)
             passed += case_passed
             failed += case_failed
-            skipped.update(f"{name}: {reason}" for reason in reasons)
+            for (kind, reason), number in collections.Counter(reasons).items():
+                if kind == "SKIP":
+                    skipped[f"{name}: {reason}"] += number
+                elif os.environ.get("CI"):
+                    failed += number
+                    failures.append([name, f"it needs {reason}; in CI, ./dev must install or fetch that"])
+                else:
+                    skipped[f"{name}: it needs {reason}, so it would fail in CI"] += number
             if case.get("time"):
                 times.append((float(case.get("time")), name))
             if case_failed:
@@ -95,10 +115,9 @@ def count(paths):
     return 0 if failed == 0 and passed > 0 else 1
 
 
-def write(path, name, outcome):
-    case = ElementTree.Element("testcase", name=name, status="fail" if outcome == "failed" else "run")
-    if outcome not in ("passed", "failed"):
-        ElementTree.SubElement(case, "system-out").text = f"SKIP: {outcome}\n"
+def write(path, name, outcome, output=""):
+    case = ElementTree.Element("testcase", name=name, status={"passed": "run", "failed": "fail", "skipped": "notrun"}[outcome])
+    ElementTree.SubElement(case, "system-out").text = re.sub(r"[\x00-\x08\x0b-\x1f]", "", output)  # XML forbids these
     suite = ElementTree.Element("testsuite")
     suite.append(case)
     ElementTree.ElementTree(suite).write(path)
@@ -107,5 +126,5 @@ def write(path, name, outcome):
 
 if __name__ == "__main__":
     if sys.argv[1:2] == ["--write"]:
-        sys.exit(write(*sys.argv[2:5]))
+        sys.exit(write(*sys.argv[2:]))
     sys.exit(count(sys.argv[1:]))

@@ -335,7 +335,7 @@ def check_skips(path):
     """A test that can't run here must be counted as skipped, not as passed."""
     text = read(path)
     patterns = [r"\.skipTest\(|@unittest\.skip"] if path.endswith(".py") else [
-        r'"SKIP:',
+        r'"(SKIP|MISSING):',
         # A return from a case, not from a lambda in it, before the first assertion.
         r"^TEST_CASE(?:(?!\n\}|CHECK|REQUIRE)[\s\S])*?\n  (if [^\n]*\) |  |)return;(?=\n  \S|\n\n|\n#|  //)(?!\n  \}[;)])"]
     for pattern in patterns:

@@ -2,7 +2,7 @@
 # packaging/install.sh against a web server on loopback, whose archives hold a stand-in for skep.
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/../support/nodes/lib.sh"
-type -P curl >/dev/null || skip "this needs curl"
+needs curl wget
 script=$tree/packaging/install.sh
 work=$(mktemp -d)
 cd "$work"
@@ -71,12 +71,10 @@ refuses "doesn't run on this system.*GLIBC_9" on 'Linux x86_64'
 expect '1.0.0 macos-arm64' installed
 
 # A machine without curl uses wget.
-if type -P wget >/dev/null; then
-  mkdir few
-  ln -s $(type -P cut grep gzip head install ln mkdir mktemp mv rm sh sha256sum tar wget) few
-  PATH=$work/few on 'Linux x86_64' 1.1.0-rc1
-  expect '1.1.0-rc1 linux-amd64' installed
-fi
+mkdir few
+ln -s $(type -P cut grep gzip head install ln mkdir mktemp mv rm sh sha256sum tar wget) few
+PATH=$work/few on 'Linux x86_64' 1.1.0-rc1
+expect '1.1.0-rc1 linux-amd64' installed
 
 # The README offers a download exactly if there is an address, and then names that one.
 address=$(sed -n 's/^published_at=//p' "$script")

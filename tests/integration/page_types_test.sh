@@ -3,6 +3,6 @@
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/../support/nodes/lib.sh"
 tsc=$tree/out/typescript/node_modules/.bin/tsc
-[[ -x $tsc && -d $tree/out/web/node_modules ]] || skip "this needs tsc and the page's libraries, which ./dev test fetches"
+[[ -x $tsc && -d $tree/out/web/node_modules ]] || missing "tsc and the page's libraries"
 diff -rq "$tree/web/src" "$tree/out/web/src" || fail "the page has changed since it was built"
 "$tsc" --project "$tree/out/web"

@@ -3,5 +3,5 @@
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/../support/nodes/lib.sh"
 actionlint=$tree/out/actionlint/bin/actionlint
-[[ -x $actionlint ]] || skip "this needs actionlint, which ./dev test fetches with micromamba"
+needs "$actionlint"
 "$actionlint" -config-file "$tree/.github/actionlint.yaml" "$tree"/.github/workflows/*.yml

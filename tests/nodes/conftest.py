@@ -20,7 +20,7 @@ import pytest
 
 pytest.register_assert_rewrite("backups", "chaos", "drivers", "encrypted", "harness", "machines", "projects", "standbys", "traffic", "volume_files")
 import machines
-from harness import DOCKER, Cluster, log_tails
+from harness import DOCKER, MISSING, Cluster, log_tails, missing
 from traffic import Load
 
 USED_SEED = pytest.StashKey()
@@ -54,7 +54,7 @@ def shared():
     if os.geteuid() != 0:
         pytest.skip("the playground needs root")
     if not shutil.which(DOCKER):
-        pytest.skip("docker is not installed")
+        pytest.skip(missing("docker"))
     yield {}
     Cluster.remove()
 
@@ -145,4 +145,5 @@ def pytest_terminal_summary(terminalreporter, config):
     if USED_SEED in config.stash:
         terminalreporter.write_line(f"seed {config.stash[USED_SEED]}")
     for report in terminalreporter.stats.get("skipped", []):
-        terminalreporter.write_line(f"SKIP: {report.longrepr[2].removeprefix('Skipped: ')} [{report.nodeid}]")
+        reason = report.longrepr[2].removeprefix("Skipped: ")
+        terminalreporter.write_line(f"{'' if reason.startswith(MISSING) else 'SKIP: '}{reason} [{report.nodeid}]")

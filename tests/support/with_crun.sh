@@ -10,7 +10,7 @@ skip() { echo "SKIP: $1" && exit 77; }
 ((EUID == 0)) || skip "it needs root"
 [[ $1 == --inside ]] || exec unshare --mount bash "$0" --inside "$@"
 folder=$(realpath -m "$(dirname "$0")/../../out/crun/path")
-[[ -x $folder/crun ]] || skip "it needs $folder/crun"
+[[ -x $folder/crun ]] || { echo "MISSING: $folder/crun" && exit 77; }
 mount -t overlay -o "lowerdir=$folder:/usr/local/sbin" crun /usr/local/sbin
 
 # crun refuses a machine with controllers in both versions of cgroups, so this hides those of version 2. Don't unmount

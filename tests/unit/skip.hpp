@@ -16,14 +16,24 @@ namespace skep::testing {
 
 // Ends the running test case as skipped. In main(), before any case runs, it ends the program with ctest's code for
 // a skipped test. Main thread only.
-[[noreturn]] inline void skip(std::string_view reason) {
+[[noreturn]] inline void end_unrun(std::string_view kind, std::string_view reason) {
   const auto* const running = Catch::getCurrentMutableContext().getResultCapture();
   if (running == nullptr) {
-    std::cout << "SKIP: " << reason << std::endl;
+    std::cout << kind << ": " << reason << std::endl;
     std::exit(77);
   }
-  std::cout << "SKIP: " << reason << " [" << running->getCurrentTestName() << "]" << std::endl;
+  std::cout << kind << ": " << reason << " [" << running->getCurrentTestName() << "]" << std::endl;
   throw Catch::TestFailureException();  // Catch2 ends the case, and records no failure
+}
+
+// For a test that this machine can't run.
+[[noreturn]] inline void skip(std::string_view reason) {
+  end_unrun("SKIP", reason);
+}
+
+// For a test that lacks a program which ./dev installs or fetches. That fails CI.
+[[noreturn]] inline void missing(std::string_view program) {
+  end_unrun("MISSING", program);
 }
 
 inline void need_root() {

@@ -108,9 +108,9 @@ test_client() {
   local outcome=passed
   build_client && tests/integration/client_alone.sh out/client/bin/skep || outcome=failed
   python3 tools/count_tests.py --write "$results/client.xml" "the client builds alone" "$outcome"
-  outcome='this needs zig, which ./dev fetches with micromamba'
-  [[ ! -x out/zig/bin/zig ]] || { tools/compile_for_macos.py out/zig/bin/zig out/client && outcome=passed || outcome=failed; }
-  python3 tools/count_tests.py --write "$results/macos.xml" "the client compiles for macOS" "$outcome"
+  local macos=(skipped 'MISSING: zig, which ./dev fetches with micromamba')
+  [[ ! -x out/zig/bin/zig ]] || { tools/compile_for_macos.py out/zig/bin/zig out/client && macos=(passed) || macos=(failed); }
+  python3 tools/count_tests.py --write "$results/macos.xml" "the client compiles for macOS" "${macos[@]}"
 }
 
 on_other_debian() { as_root tools/debian_root.sh "$other_debian" env SKEP_UNITS=ON SKEP_OPTIMIZE=OFF SKEP_PAGE=OFF "$@"; }

@@ -13,7 +13,7 @@
 int main(int count, char** arguments) {
   skep::testing::need_root();
   if (access("/usr/bin/containerd", X_OK) != 0) {
-    skep::testing::skip("needs containerd, which is not installed");
+    skep::testing::missing("containerd");
   }
   if (unshare(CLONE_NEWNET | CLONE_NEWNS) != 0 ||
       mount("none", "/", nullptr, MS_REC | MS_PRIVATE, nullptr) != 0) {

@@ -39,7 +39,7 @@ def main(kit, host, driver, mode, *options):
         return SKIPPED
     for program in ("ip", "nft", "unshare", *(["/usr/lib/cni/macvlan"] if driver.endswith("net-cni.so") else [])):
         if shutil.which(program) is None:
-            print(f"SKIP: needs {program}, which is not installed")
+            print(f"MISSING: {program}")
             return SKIPPED
     if "SKEP_OWN_NETWORK" not in os.environ:
         os.environ["SKEP_OWN_NETWORK"] = "1"

@@ -155,7 +155,7 @@ def main(command):
         print("SKIP: needs root, for containers")
         return SKIPPED
     if shutil.which("containerd") is None or shutil.which("ctr") is None:
-        print("SKIP: needs containerd and ctr, which are not installed")
+        print("MISSING: containerd and ctr")
         return SKIPPED
     if "SKEP_OWN_NETWORK" not in os.environ:
         os.environ["SKEP_OWN_NETWORK"] = "1"

@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/../../support/nodes/lib.sh"
 ((EUID == 0)) && [[ -c /dev/fuse ]] || skip "it needs root and /dev/fuse"
-command -v rclone >/dev/null || skip "rclone is not installed"
+needs rclone
 # In namespaces of its own, rclone and its mounts end with the script.
 (($$ == 1)) || exec unshare --mount --pid --kill-child --mount-proc bash "$0" "$@"
 mount -t tmpfs run /run

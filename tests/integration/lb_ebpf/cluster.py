@@ -34,8 +34,11 @@ def skip(case, reason):
 
 def isolate():
     """Re-executes this program in private network, mount and PID namespaces."""
-    if os.geteuid() != 0 or not all(map(shutil.which, ("ip", "tc", "nft", "bpftool", "unshare"))):
-        print("SKIP: needs root, iproute2, nftables and bpftool")
+    if os.geteuid() != 0:
+        print("SKIP: needs root")
+        sys.exit(SKIPPED)
+    if not all(map(shutil.which, ("ip", "tc", "nft", "bpftool", "unshare"))):
+        print("MISSING: iproute2, nftables and bpftool")
         sys.exit(SKIPPED)
     if "SKEP_ISOLATED" not in os.environ:
         os.environ["SKEP_ISOLATED"] = "1"

@@ -385,7 +385,7 @@ TEST_CASE_METHOD(WithNetwork, "removing the network leaves nothing") {
 
 TEST_CASE("the opening in iptables goes away with the last network") {
   const std::string programs = SKEP_TEST_IPTABLES "/usr/sbin";
-  if (access(programs.c_str(), F_OK) != 0) skep::testing::skip("iptables isn't unpacked");
+  if (access(programs.c_str(), F_OK) != 0) skep::testing::missing("iptables");
   setenv("PATH", (programs + ":" + std::getenv("PATH")).c_str(), /*overwrite=*/1);
   setenv("XTABLES_LIBDIR", SKEP_TEST_IPTABLES SKEP_TEST_LIBRARIES "/xtables", /*overwrite=*/1);
   NamedNamespace node("node");

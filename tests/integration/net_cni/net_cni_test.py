@@ -246,7 +246,7 @@ class OtherKernel(Lan):
 
 if __name__ == "__main__":
     if not os.path.isdir(CNI):
-        print("SKIP: needs containernetworking-plugins")
+        print("MISSING: containernetworking-plugins")
         sys.exit(SKIPPED)
     isolate()
     unittest.main(warnings="ignore")

@@ -31,7 +31,7 @@ class Registry {
  public:
   explicit Registry(const World& world) : host_("127.0.0.1:" + std::to_string(free_port())) {
     if (!std::filesystem::exists("/usr/bin/docker-registry"))
-      skep::testing::skip("needs docker-registry, which is not installed");
+      skep::testing::missing("docker-registry");
     const std::string config = world.folder() + "/registry.yml";
     std::ofstream(config)
         << "version: 0.1\nlog: {level: error}\nstorage: {filesystem: {rootdirectory: "

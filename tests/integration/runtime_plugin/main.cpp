@@ -22,7 +22,7 @@ int main(int count, char** arguments) {
   }
   skep::testing::need_root();
   if (access("/usr/bin/containerd", X_OK) != 0) {
-    skep::testing::skip("needs containerd, which is not installed");
+    skep::testing::missing("containerd");
   }
   try {
     skep::test::World::get();

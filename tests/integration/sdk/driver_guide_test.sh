@@ -5,9 +5,7 @@
 source "$(dirname "$0")/../../support/nodes/lib.sh"
 clang='clang-16'
 type -P $clang >/dev/null || clang='clang-19'  # Debian 13
-for tool in cmake ninja python3 readelf patch gcc g++ $clang; do
-  command -v $tool >/dev/null || skip "$tool is not installed"
-done
+needs cmake ninja python3 readelf patch gcc g++ $clang
 ((EUID == 0)) || skip "the playground needs root"
 
 # The name becomes part of socket paths, so it must be short.

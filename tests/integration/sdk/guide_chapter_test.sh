@@ -2,9 +2,7 @@
 # guide_chapter_test.sh NAME: follows the chapter NAME.md of the drivers' guide, out of tree and against an installed SDK.
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/../../support/nodes/lib.sh"
-for tool in cmake python3 c++ ip nsenter patch; do
-  command -v $tool >/dev/null || skip "$tool is not installed"
-done
+needs cmake python3 c++ ip nsenter patch
 ((EUID == 0)) || skip "network namespaces need root"
 
 home=$(mktemp -d /var/tmp/guide-XXXXXX)

@@ -6,11 +6,11 @@ import pytest
 
 import images
 import more_images
-from harness import Matching, curl, eventually, node1, node3
+from harness import Matching, curl, eventually, needs, node1, node3
 from projects import project  # noqa: F401
 
 pytestmark = [pytest.mark.endurance,
-              pytest.mark.skipif(not more_images.LAYER.exists(), reason="it needs `python3 tests/support/apps/more_images.py`")]
+              needs(more_images.LAYER)]
 POSTGRES = {"image": "postgres", "environment": {"POSTGRES_PASSWORD": "secret"}, "volumes": ["./pgdata:/var/lib/postgresql/data"]}
 
 

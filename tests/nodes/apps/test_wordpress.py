@@ -14,7 +14,7 @@ pytest.importorskip("selenium", reason="Debian's python3-selenium is not install
 from browser import Browser, soon
 
 pytestmark = [pytest.mark.endurance, needs("chromedriver"),
-              pytest.mark.skipif(not more_images.LAYER.exists(), reason="it needs `python3 tests/support/apps/more_images.py`")]
+              needs(more_images.LAYER)]
 SITE = "https://blog.test"
 PASSWORD = "six-Bees-in-1-straw-hive"
 # The database's first start takes longer than its health check allows.

@@ -20,8 +20,7 @@ from harness import (BUSYBOX, CEPH, FROM_OUTSIDE, HTTPD, SKEP, TREE, Cluster, Ma
 from sites import Sites
 
 WEED = TREE / "out/seaweedfs/bin/weed"  # `./dev test --all` fetches it from conda-forge if micromamba is installed
-pytestmark = [pytest.mark.endurance, needs("restic", "pebble", "uacme"),
-              pytest.mark.skipif(not WEED.exists(), reason="it needs SeaweedFS, which ./dev fetches with micromamba")]
+pytestmark = [pytest.mark.endurance, needs("restic", "pebble", "uacme", WEED)]
 NET = "10.78.0"  # of the new machines
 HOST = "shop.example.com"
 KEYS = {"AWS_ACCESS_KEY_ID": "tester", "AWS_SECRET_ACCESS_KEY": "only-for-this-test"}

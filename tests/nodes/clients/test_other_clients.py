@@ -30,7 +30,7 @@ def test_compose_starts_updates_and_removes_a_project(node, program, monkeypatch
         return node.pipeline(f"{program} -p shop -f {FILES}/compose.yml {command}")
 
     if program == COMPOSE_1 and not shop("version --short").startswith("1."):
-        pytest.skip("Debian's docker-compose 1.29 is not installed")
+        pytest.skip("this release of Debian has a later docker-compose than 1.29")
     shop("up -d")
     eventually(lambda: shop("exec -T web wget -qO- http://store"), "db")
     eventually(lambda: node.shell(f"curl -sS --max-time 2 http://{shop('port web 80')}"), "web")
@@ -46,12 +46,12 @@ def test_compose_starts_updates_and_removes_a_project(node, program, monkeypatch
 
 
 @pytest.mark.endurance
-@needs("node")
+@needs("node", TREE / "out/testcontainers/node_modules")
 def test_testcontainers_works_and_its_reaper_cleans_up(node):
     """The client runs inside the node, as it would on a developer's machine."""
     modules, home = TREE / "out/testcontainers/node_modules", node.folder / "client"
-    if int(run("node", "-p", "process.versions.node").split(".")[0]) < 20 or not (modules / "testcontainers").exists():
-        pytest.skip("it needs Node.js 20, and testcontainers from npm")
+    if int(run("node", "-p", "process.versions.node").split(".")[0]) < 20:
+        pytest.skip("it needs Node.js 20, which Debian 12 lacks")
     images.push("redis", config={"Healthcheck": None})
     images.push("redis", "built", config={"Labels": {"com.docker.compose.project": "built"}})
     images.push("notes", "reaper", config={"Cmd": ["python3", "/reaper.py"], "User": None, "Healthcheck": None},

@@ -4,13 +4,12 @@ SPDX-License-Identifier: Apache-2.0
 """
 import contextlib
 import os
-import shutil
 import signal
 import time
 
 import pytest
 
-from harness import BUSYBOX, eventually
+from harness import BUSYBOX, eventually, needs
 
 pytestmark = pytest.mark.endurance
 
@@ -89,7 +88,7 @@ def test_health_stays_while_containerd_hangs_and_the_node_says_so(node):
     eventually(lambda: len(node.tasks("checked", "running")), 2)
 
 
-@pytest.mark.skipif(not (shutil.which("rclone") and os.path.exists("/dev/fuse")), reason="it needs rclone and /dev/fuse")
+@needs("rclone", "/dev/fuse")
 def test_containers_with_a_dead_fuse_mount_get_a_new_one(new_cluster):
     node = new_cluster(1, "--shared-volumes")[1]
     program = f"--mount volume-driver=rexray,src=data,dst=/data {BUSYBOX} sh -c 'trap \"exit 0\" TERM; sleep 1d & wait'"

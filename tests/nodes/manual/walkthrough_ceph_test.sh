@@ -2,8 +2,8 @@
 # The walkthrough's step with Ceph: a volume follows its task to another node. It is typed with skep, then with docker.
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/../../support/nodes/lib.sh"
-has_ceph || skip "$no_ceph"
-command -v docker >/dev/null || skip "there is no docker command"
+needs_ceph
+needs docker
 
 command_folder=$(dirname "$SKEP")
 own_steps=yes

@@ -5,6 +5,6 @@ source "$(dirname "$0")/../../support/nodes/lib.sh"
 
 program=docker
 monitor=--update-monitor=1s
-command -v docker >/dev/null || skip "there is no docker command"
+needs docker
 command_folder=$(dirname "$(command -v docker)")
 source "$(dirname "$0")/walkthrough_body.sh"

@@ -3,5 +3,5 @@
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/../../support/nodes/lib.sh"
 modprobe -a fuse loop
-has_ceph || skip "$no_ceph"
+needs_ceph
 /usr/bin/python3 -m pytest "$tree/tests/nodes/volumes/rbd_kernel.py"

@@ -3,11 +3,10 @@
 SPDX-License-Identifier: Apache-2.0
 """
 import os
-import shutil
 
 import pytest
 
-from harness import BUSYBOX, TREE, eventually
+from harness import BUSYBOX, TREE, eventually, needs
 
 pytestmark = pytest.mark.endurance
 
@@ -52,7 +51,7 @@ def test_a_task_whose_volume_was_removed_runs_and_says_so(node):
     assert task_in("running", node, "db")["Status"].get("Err") == "volume reset is new: the former one was removed from this node"
 
 
-@pytest.mark.skipif(not (shutil.which("rclone") and os.path.exists("/dev/fuse")), reason="it needs rclone and /dev/fuse")
+@needs("rclone", "/dev/fuse")
 def test_a_bind_ties_its_replica_unless_its_file_system_is_shared(new_cluster, tmp_path):
     node = new_cluster(1, "--shared-volumes")[1]
     node.docker(f"run -d --stop-signal KILL --mount volume-driver=rexray,src=share,dst=/share {BUSYBOX} sleep 1d")

@@ -2,16 +2,14 @@
 
 SPDX-License-Identifier: Apache-2.0
 """
-import pytest
-
-from harness import TREE, node1
+from harness import TREE, needs, node1
 
 IPTABLES = ("firewalls/iptables", "firewalls/libip4tc2", "firewalls/libip6tc2")
 
 
 def needs_packages(*folders):
-    missing = [one for one in folders if not (TREE / "out" / one / "usr").is_dir()]
-    return pytest.mark.skipif(bool(missing), reason=f"`./dev test` or `./dev test --all` unpacks {', '.join(missing)} into out/")
+    """`./dev test` or `./dev test --all` unpacks them into out/."""
+    return needs(*(TREE / "out" / one / "usr" for one in folders))
 
 
 def firewalls(script):

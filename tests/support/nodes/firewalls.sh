@@ -7,7 +7,7 @@
 # need_packages FOLDER...: skips the test unless these are in out/.
 need_packages() {
   local folder
-  for folder; do [[ -d $tree/out/$folder/usr ]] || skip "out/$folder is missing; ./dev test or ./dev test --all unpacks it"; done
+  for folder; do [[ -d $tree/out/$folder/usr ]] || missing "out/$folder, which ./dev test or ./dev test --all unpacks"; done
 }
 
 # lay_packages NODE nft|legacy: the second argument chooses what `iptables` is.

@@ -37,6 +37,7 @@ LOG_LINES_SHOWN = 40
 POLL_S = 0.05
 # Each fault of `skep playground`, and the command that undoes it.
 UNDO = {"crash": "start", "cut": "heal", "kill": "start", "pause": "resume"}
+MISSING = "MISSING: "  # see tools/count_tests.py
 # What a test with Ceph's volumes passes to `needs`.
 CEPH = ("ceph-mon", "ceph-osd", "rbd-fuse", "/dev/fuse", "/dev/loop-control")
 
@@ -51,11 +52,20 @@ def is_available(name):
         return False
 
 
-def needs(*programs):
-    """A mark that skips the test unless these programs or devices are there. Each is a name in PATH, or a path."""
+def missing(what):
+    """The reason for a skip that fails CI: the test lacks something that ./dev installs or fetches.
+
+    `./dev test --no-root` doesn't fetch what only tests with root need, so for other users it is an ordinary skip.
+    """
+    return f"{MISSING}{what}" if os.geteuid() == 0 else f"it needs {what}"
+
+
+def needs(*things):
+    """A mark that skips the test unless these devices, programs or files are there. A file is given as a Path."""
     import pytest  # the benchmarks and the screenshots use this file without pytest
-    missing = [str(one) for one in programs if not is_available(str(one))]
-    return pytest.mark.skipif(bool(missing), reason=f"it needs {', '.join(missing)}")
+    absent = [str(one) for one in things if not (one.exists() if isinstance(one, pathlib.Path) else is_available(one))]
+    programs = [one for one in absent if not one.startswith("/dev/")]
+    return pytest.mark.skipif(bool(absent), reason=missing(", ".join(programs)) if programs else f"it needs {', '.join(absent)}")
 
 
 def after(*earlier):

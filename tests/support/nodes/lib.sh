@@ -17,6 +17,14 @@ export PYTHONPATH=$tree/tests/support/nodes PYTHONDONTWRITEBYTECODE=1
 
 # Prints why the test can't run here, also from a step whose output is dropped. ctest treats 77 as "skipped".
 skip() { echo "SKIP: $*" >&2; exit 77; }
+# The same for something that ./dev installs or fetches. That fails CI.
+missing() { echo "MISSING: $*" >&2; exit 77; }
+
+# needs PROGRAM...: each is a name in PATH, or a path.
+needs() {
+  local program
+  for program; do type -P "$program" >/dev/null || missing "$program"; done
+}
 
 fail() {
   # Report the script's line, whether it called fail directly or through a check below.
@@ -108,5 +116,7 @@ playground_up() {
   playground up --hostname-prefix "$SKEP_PLAYGROUND_PREFIX" "$@"
 }
 
-has_ceph() { (hash ceph-mon ceph-osd rbd-fuse && : <>/dev/fuse && [[ -c /dev/loop-control ]]) 2>/dev/null; }
-no_ceph="Ceph's volumes need ceph-mon, ceph-osd, rbd-fuse, /dev/fuse and loop devices"
+needs_ceph() {
+  (: <>/dev/fuse && [[ -c /dev/loop-control ]]) 2>/dev/null || skip "Ceph's volumes need /dev/fuse and loop devices"
+  needs ceph-mon ceph-osd rbd-fuse
+}

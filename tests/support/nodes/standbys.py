@@ -12,10 +12,10 @@ import time
 import pytest
 
 from failover import Client, Connection
-from harness import BUSYBOX, all_nodes, eventually, is_available, node1
+from harness import BUSYBOX, all_nodes, eventually, needs, node1
 
-HAS_BTRFS = "btrfs" in pathlib.Path("/proc/filesystems").read_text() and all(map(is_available, ("mkfs.btrfs", "/dev/loop-control")))
-needs_btrfs = pytest.mark.skipif(not HAS_BTRFS, reason="it needs btrfs in the kernel, btrfs-progs and loop devices")
+HAS_BTRFS = "btrfs" in pathlib.Path("/proc/filesystems").read_text()
+needs_btrfs = needs("mkfs.btrfs", "/dev/loop-control") if HAS_BTRFS else pytest.mark.skip(reason="it needs btrfs in the kernel")
 LOOP_SET_STATUS64, LOOP_GET_STATUS64 = 0x4C04, 0x4C05
 PGBENCH_MB_PER_SCALE = 15
 

@@ -12,12 +12,17 @@ skip() {
   exit 77
 }
 
+missing() {
+  echo "MISSING: $*" >&2
+  exit 77
+}
+
 # Leaves out the drivers for real hardware, which are most of the package.
 unpack_package() {
   local package
   package=$(apt-cache depends linux-image-amd64 2>/dev/null | grep -om1 'linux-image-[0-9].*') ||
-    skip "apt doesn't know linux-image-amd64; run apt-get update"
-  apt-get download "$package" &>apt.log || skip "can't download $package: $(tail -1 apt.log)"
+    missing "linux-image-amd64, which apt doesn't know; run apt-get update"
+  apt-get download "$package" &>apt.log || missing "$package, which can't be downloaded: $(tail -1 apt.log)"
   dpkg-deb --fsys-tarfile ./*.deb | tar -x --exclude='*/kernel/'{sound,drivers/{gpu,media,scsi,net/{ethernet,wireless}}}
   [[ -d lib ]] || mv usr/lib lib
   version=$(ls lib/modules)
@@ -62,7 +67,7 @@ INIT
 
 [[ $(uname -m) == x86_64 ]] || skip "the guest needs an x86-64 machine"
 for need in qemu-system-x86_64:qemu-system-x86 depmod:kmod cpio:cpio xz:xz-utils /bin/busybox:busybox-static; do
-  command -v "${need%:*}" >/dev/null || skip "the package ${need#*:} is not installed"
+  command -v "${need%:*}" >/dev/null || missing "the package ${need#*:}"
 done
 
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/skep
