@@ -21,6 +21,11 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+          fetch-depth: 0  # the linters tell new files by the history
+      - uses: mamba-org/setup-micromamba@v2  # for ruff and the other programs that Debian lacks
+        with:
+          init-shell: none
+          micromamba-binary-path: /usr/local/bin/micromamba  # where the ordinary user finds it
       - name: Add an ordinary user, who may install packages
         run: |
           useradd --create-home tester

@@ -17,4 +17,8 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+          fetch-depth: 0  # the linters tell new files by the history
+      - uses: mamba-org/setup-micromamba@v2  # for ruff and the other programs that Debian lacks
+        with:
+          init-shell: none
       - run: .ci/run

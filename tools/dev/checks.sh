@@ -6,24 +6,37 @@ format() {
   git ls-files -z '*.cpp' '*.hpp' '*.c' '*.h' | xargs -0 -r clang-format -i
 }
 
-# changed_files COMMIT PATTERN...: the files that differ from COMMIT or are new.
-changed_files() {
-  git diff --name-only --diff-filter=d "$1" -- "${@:2}"
-  git ls-files --others --exclude-standard -- "${@:2}"
+linters() { python3 -B tools/lint/lint.py "$@"; }
+
+# prepare_lint [PATH...]: fetches the linters, and generates the headers that new C++ files include. If that fails, the
+# linters fail too, and say why.
+prepare_lint() {
+  local targets
+  fetch_linters
+  read -ra targets < <(linters --targets "$@" 2>/dev/null) || true
+  ((${#targets[@]} == 0)) || compile "${targets[@]}" || true
 }
 
-# lint [COMMIT]: clang-tidy takes many seconds for each file, so only changed files are checked.
+# lint [PATH...]
 lint() {
-  local base=${1:-HEAD} sources status=0
-  git rev-parse -q --verify "$base^{commit}" >/dev/null || die "there is no commit $base"
-  install_missing "linters: shellcheck clang-tidy-$clang"
-  changed_files "$base" dev .ci/run '*.sh' | xargs -r shellcheck --severity=warning || status=1
-  sources=$(changed_files "$base" '*.cpp')
-  if [[ $sources ]]; then
-    build  # clang-tidy reads the generated and the precompiled headers
-    xargs -n 1 -P "$(nproc)" "clang-tidy-$clang" --quiet -p out/build <<<"$sources" || status=1
+  [[ $* != -* ]] || die "lint takes only files and folders"
+  mkdir -p out
+  configure
+  prepare_lint "$@"
+  linters "$@"
+}
+
+record_lint() { python3 tools/count_tests.py --write "$results/lint.xml" "new files pass the linters" "$@"; }
+
+# The linters as one test.
+lint_test() {
+  if linters >out/lint.log 2>&1; then
+    record_lint passed
+  elif (($? == 77)); then
+    record_lint skipped "$(cat out/lint.log)"
+  else
+    record_lint failed "$(head -n 100 out/lint.log | cut -c -300)"
   fi
-  return $status
 }
 
 # What the unit tests and the transcripts reach in core/.

@@ -67,11 +67,15 @@ the CSI plugin of the tests: python3-grpcio python3-protobuf e2fsprogs
 backups as stock tar reads and writes them: zstd
 skep over ssh, and the libraries of the unpacked sshd: openssh-client libwrap0
 certificates as a client reads them: openssl
+the install script on a machine without curl: wget
 the workflows of the guide to CI: python3-yaml git
 a CA that speaks ACME: pebble
 the passwords of a site: apache2-utils
 encrypted networks on a kernel without WireGuard: wireguard-go
 macvlan and ipvlan networks: containernetworking-plugins
+"
+lint_packages="
+linters: clang-tidy-$clang shellcheck mypy
 "
 client_packages='
 the Engine API as Python and Ansible speak it: python3-docker
@@ -200,6 +204,9 @@ enabled_servers() {
   compgen -G '/etc/systemd/system/*.wants/*' | grep -E '/(ceph|rbdmap|docker-registry|knot|lvm2|blk-avail|dm-event|nvm|smart)[^/]*$' || true
 }
 
+# The tests that need it report it as missing: see tools/count_tests.py.
+not_fetched() { echo "dev: can't fetch $1; the tests that need it are skipped, which fails CI" >&2; }
+
 # unpack PACKAGE FOLDER: puts the package's files into out/FOLDER, without its dependencies. Installs nothing.
 unpack() {
   local partial=out/$2.partial
@@ -230,18 +237,18 @@ fetch_docker_client() {
   is_current_docker docker || is_current_docker $place/usr/bin/docker ||
     { tools/sysroot.sh trixie "$(dpkg --print-architecture)" $place docker-cli >&2 &&
       install -Dt $place/usr/bin $place/root/usr/bin/docker; } ||
-    echo "dev: can't fetch the docker client; what needs it is skipped" >&2
+    not_fetched "the docker client"
 }
 
 # Installing it would open port 22 of this machine.
 fetch_sshd() {
-  unpack openssh-server sshd || echo "dev: can't fetch sshd; the tests that need it are skipped" >&2
+  unpack openssh-server sshd || not_fetched sshd
   ! grep -qs libwtmpdb out/sshd/usr/lib/openssh/sshd-session || install_missing 'the unpacked sshd: libwtmpdb0'
 }
 
 # The same holds for port 25.
 fetch_mail_server() {
-  unpack exim4-daemon-light exim || echo "dev: can't fetch Exim; the tests that need it are skipped" >&2
+  unpack exim4-daemon-light exim || not_fetched Exim
   local dane=libgnutls-dane0t64
   [[ $system != "debian 12 "* ]] || dane=libgnutls-dane0
   install_missing "the unpacked mail server: libidn12 libnsl2 $dane"
@@ -251,22 +258,21 @@ fetch_mail_server() {
 fetch_firewalls() {
   local package
   for package; do
-    unpack "$package" "firewalls/$package" || echo "dev: can't fetch $package; the test that needs it is skipped" >&2
+    unpack "$package" "firewalls/$package" || not_fetched "$package"
   done
 }
 
-# fetch_peer FOLDER PACKAGE[=VERSION] [PROGRAM]: a program that Debian lacks. Without micromamba, its test is skipped.
+# fetch_peer FOLDER PACKAGE[=VERSION] [PROGRAM]: a program that Debian lacks, from conda-forge.
 fetch_peer() {
-  [[ ! -x out/$1/bin/${3:-${2%=*}} ]] && type -P micromamba >/dev/null || return 0
-  micromamba create -qy --no-deps --override-channels -c conda-forge -p "$PWD/out/$1" "$2" >&2 ||
-    echo "dev: can't fetch $2; the test that needs it is skipped" >&2
+  [[ ! -x out/$1/bin/${3:-${2%=*}} ]] || ! compgen -G "out/$1/conda-meta/${2/=/-}*.json" >/dev/null || return 0
+  type -P micromamba >/dev/null || { not_fetched "$2 without micromamba"; return; }
+  micromamba create -qy --no-deps --override-channels -c conda-forge -p "$PWD/out/$1" "$2" >&2 || not_fetched "$2"
 }
 
 # A compiler that has the headers of macOS. Unlike the other peers, it needs its dependencies.
 fetch_zig() {
   [[ ! -x out/zig/bin/zig ]] && type -P micromamba >/dev/null || return 0
-  micromamba create -qy --override-channels -c conda-forge -p "$PWD/out/zig" zig=0.15 >&2 ||
-    echo "dev: can't fetch zig; the test that needs it is skipped" >&2
+  micromamba create -qy --override-channels -c conda-forge -p "$PWD/out/zig" zig=0.15 >&2 || not_fetched zig
 }
 
 # For tests/support/with_crun.sh. Debian 12's crun is too old, so this unpacks Debian 13's with its libraries. If crun were
@@ -278,21 +284,35 @@ fetch_crun() {
   install_missing "Debian 13's crun: patchelf"
   tools/sysroot.sh trixie "$(dpkg --print-architecture)" "$place" crun >&2 && loader=$(echo "$root"/usr/lib/*/ld-linux-*) &&
     patchelf --set-interpreter "$loader" --force-rpath --set-rpath "${loader%/*}" "$root/usr/bin/crun" &&
-    install -Dt "$place/path" "$root/usr/bin/crun" || echo "dev: can't fetch crun; its tests are skipped" >&2
+    install -Dt "$place/path" "$root/usr/bin/crun" || not_fetched crun
 }
 
-# fetch_node_peer PACKAGE VERSION DATE: the same for a package of npm. Its dependencies are those of DATE. None of their
-# scripts runs.
+# fetch_node_peer FOLDER DATE PACKAGE@VERSION...: the same for packages of npm. Their dependencies are those of DATE. None
+# of their scripts runs.
 fetch_node_peer() {
-  ! grep -qsF "\"version\": \"$2\"" "out/$1/node_modules/$1/package.json" && type -P npm >/dev/null || return 0
-  npm install --silent --prefix "out/$1" --before "$3" --ignore-scripts --omit optional --no-audit --no-package-lock \
-    "$1@$2" >&2 || { rm -rf "out/${1:?}" && echo "dev: can't fetch $1; the test that needs it is skipped" >&2; }
+  local place=out/$1
+  ! grep -qsxF "$*" "$place/fetched" || return 0
+  rm -rf "$place"
+  if npm install --silent --prefix "$place" --before "$2" --ignore-scripts --omit optional --no-audit --no-package-lock "${@:3}" >&2; then
+    echo "$*" >"$place/fetched"
+  else
+    rm -rf "$place"
+    not_fetched "$1"
+  fi
 }
 
 # What checks the page's types and GitHub's workflows.
+typescript=typescript@5.9.3  # Debian 12 has 4.8
 fetch_checkers() {
-  fetch_node_peer typescript 5.9.3 2026-12-01  # Debian 12 has 4.8
+  fetch_node_peer typescript 2026-12-01 $typescript
   fetch_peer actionlint actionlint=1.7
+}
+
+fetch_linters() {
+  install_missing "$page_packages$lint_packages"
+  fetch_peer ruff ruff=0.16.9
+  # ESLint 10 doesn't run on Debian 12's Node.js.
+  fetch_node_peer eslint 2026-12-01 eslint@9.39.5 @eslint/js@9.39.5 typescript-eslint@8.74.0 globals@16.5.0 $typescript
 }
 
 # prepare_machines SYSTEM...: both archives, the .deb and the disks for tests/support/nodes/machines.py.
@@ -318,7 +338,7 @@ fetch_dockerd() {
   # The nodes run the client that belongs to this dockerd. Debian 13 has it in a package of its own.
   [[ $docker_package == docker.io ]] || fetch_firewalls $docker_package
   fetch_docker_client
-  unpack docker.io dockerd && unpack iptables iptables || echo "dev: can't fetch dockerd; what needs it is skipped" >&2
+  unpack docker.io dockerd && unpack iptables iptables || not_fetched dockerd
 }
 
 # Installing Podman would enable its services.
@@ -328,12 +348,12 @@ fetch_builders() {
   [[ $system != "debian 12 "* ]] || libraries='libsubid4 libgpgme11'
   install_missing "the unpacked Buildah and Podman: $libraries"
   for package in buildah podman conmon; do
-    unpack $package builders/$package || echo "dev: can't fetch $package; the tests that need it are skipped" >&2
+    unpack $package builders/$package || not_fetched "$package"
   done
 }
 
 # Installing Prometheus would start it too. Newer releases have promtool in a package of its own.
 fetch_prometheus() {
   unpack prometheus prometheus && { [[ -x out/prometheus/usr/bin/promtool ]] || unpack promtool promtool; } ||
-    echo "dev: can't fetch Prometheus; the test that needs it is skipped" >&2
+    not_fetched Prometheus
 }

@@ -56,7 +56,7 @@ usual_tests() {
   # The first tier's clusters mostly wait, so three share two processors. Those of --all are under load.
   local all=$1 later_tiers='endurance|release' clusters=3
   [[ -z $all ]] || later_tiers=release clusters=2
-  later_packages=$node_test_packages$browser_packages${all:+$client_packages$dns_packages$'\n'$ceph_packages} build
+  later_packages=$node_test_packages$lint_packages$browser_packages${all:+$client_packages$dns_packages$'\n'$ceph_packages} build
   begin_tests
   fetch_docker_client
   fetch_sshd
@@ -65,11 +65,12 @@ usual_tests() {
   fetch_peer traefik traefik=3.7
   fetch_peer compose docker-compose
   fetch_checkers
+  prepare_lint
   fetch_firewalls iptables libip4tc2 libip6tc2
   python3 tests/support/apps/base_layer.py
   if [[ $all ]]; then
     compile skep_endurance_programs
-    fetch_node_peer testcontainers 11.14.0 2026-12-01  # 12.2 needs Node.js 22
+    fetch_node_peer testcontainers 2026-12-01 testcontainers@11.14.0  # 12.2 needs Node.js 22
     install_missing 'firewalld on a node: dbus-daemon python3-dbus python3-gi'
     fetch_firewalls ufw firewalld python3-firewall python3-nftables
     fetch_crun
@@ -83,9 +84,12 @@ usual_tests() {
     when_idle build_both_sanitized >out/sanitized.log 2>&1 &
   fi
   quick_tests unit out/build 'unit|script|sim|tidy'
+  record_lint failed "the linters did not end"
+  when_idle lint_test &
   as_root=as_root run_ctest integration out/build -L 'integration|nodes' -LE "$later_tiers" -j $clusters
-  [[ $all ]] || return 0
   wait
+  cat out/lint.log
+  [[ $all ]] || return 0
   sanitized asan address,undefined
   sanitized tsan thread
 }
@@ -93,12 +97,15 @@ usual_tests() {
 # The tests of `./dev test` as an ordinary user, for pull requests. Those that need root count as skipped.
 tests_without_root() {
   ((EUID != 0)) || die "run this as an ordinary user; it uses sudo only to install packages"
-  later_packages=$node_test_packages build
+  later_packages=$node_test_packages$lint_packages build
   begin_tests
   fetch_docker_client
   fetch_checkers
+  prepare_lint
   quick_tests unit out/build 'unit|script|sim|tidy'
   run_ctest integration out/build -L 'integration|nodes' -LE 'endurance|release' -j "$(nproc)"
+  lint_test
+  cat out/lint.log
 }
 
 node_tests() {
@@ -116,7 +123,7 @@ release_tests() {
   install_missing "$release_packages"
   # Installing it would start a server on this machine.
   fetch_firewalls iptables libip4tc2 libip6tc2
-  unpack nfs-kernel-server nfs-server || echo "dev: can't fetch the NFS server; the test that needs it is skipped" >&2
+  unpack nfs-kernel-server nfs-server || not_fetched "the NFS server"
   build "${programs[@]}" skep-plugin-test skep_release_programs
   fetch_docker_client
   prepare_machines debian12 debian13 packaged
