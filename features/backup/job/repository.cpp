@@ -40,6 +40,14 @@ std::string reserve_path(const Work& work) {
   return location.starts_with('/') ? location + "/skep-reserve" : "";
 }
 
+// The volumes of a backup that isn't listed would pass for leftovers.
+Status check_may_delete(const Catalog& catalog) {
+  if (catalog.is_whole) return {};
+  return fail(ErrorKind::unavailable,
+              "nothing is deleted while a snapshot can't be read; try again, or run `skep backup "
+              "check`");
+}
+
 // The snapshots of the backups `going`, and those of volumes that no other backup needs. Of a run that
 // has left no backup, they go if they are from this cluster and from before `orphans_before`.
 Restic::Words doomed(const Work& work, const Catalog& catalog, const std::vector<Listed>& going,
@@ -132,10 +140,14 @@ Result<Listed> Catalog::find(const std::string& id) const {
 }
 
 Result<Catalog> read_catalog(const Restic& restic) {
-  SKEP_TRY_ASSIGN(const std::string text, restic.run({"--no-lock", "--json", "snapshots"}));
+  std::string skipped;
+  SKEP_TRY_ASSIGN(const std::string text,
+                  restic.run({"--no-lock", "--json", "snapshots"}, &skipped));
   const Json snapshots = parse_json<Json>(text, {.values = 20'000'000});
   if (snapshots.is_discarded()) return fail(ErrorKind::internal, "restic's output isn't JSON");
   Catalog catalog;
+  catalog.is_whole = skipped.empty();
+  if (!catalog.is_whole) tell("WARNING: a backup may be missing from the list: " + skipped);
   for (const Json& one : snapshots) {
     const auto has = [&](const char* tag) {
       return std::ranges::count(tag_values(one, tag), "") > 0;
@@ -232,6 +244,7 @@ bool has_garbage(const Work& work, const Catalog& catalog) {
 }
 
 Status apply_retention(const Work& work, const Catalog& catalog) {
+  SKEP_TRY(check_may_delete(catalog));
   const model::WallTime now = cli::now();
   const std::vector<Listed> going =
       expired(catalog.backups, work.job.cluster, work.job.retention, now);
@@ -291,6 +304,7 @@ Result<JobReport> make_room(const Work& work) {
   SKEP_TRY_ASSIGN(const Settings after, work.daemon.get(kBackupsPath).and_then(&decode<Settings>));
   if (before.running_on || before.revision != after.revision)
     return fail(ErrorKind::busy, "a backup is running; try again when it has ended");
+  SKEP_TRY(check_may_delete(catalog));
   Result<std::vector<Listed>> going = chosen_for_removal(work, catalog);
   if (work.job.request.action == Action::prune && !work.job.retention.empty())
     going = expired(catalog.backups, work.job.cluster, work.job.retention, cli::now());

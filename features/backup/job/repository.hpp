@@ -26,6 +26,7 @@ struct Catalog {
   std::vector<Listed> backups;  // the oldest first
   std::vector<Volume> volumes;
   std::vector<std::string> damage_marks;  // the snapshots
+  bool is_whole = true;                   // false: a snapshot couldn't be read, and may be a backup
 
   // `id` may be the first four or more characters of one backup's. Errors: not_found.
   Result<Listed> find(const std::string& id) const;
@@ -35,6 +36,7 @@ inline constexpr char kDamageAdvice[] =
     "the repository is damaged; start a new one with `skep backup init`, or repair it with restic "
     "and run `skep backup check --read-data`";
 
+// Warns if the catalog isn't whole.
 Result<Catalog> read_catalog(const Restic& restic);
 // Errors: also invalid if it is damaged, and precondition if a newer skep has written it.
 Result<Manifest> read_manifest(const Restic& restic, const Listed& backup);

@@ -90,6 +90,18 @@ Error restic_failure(const std::string& errors) {
           reason.empty() ? "restic gave no answer" : "restic says: " + model::printable(reason)};
 }
 
+// Looks for snapshots that a successful restic has left out. See Restic::run().
+Status check_skipped(const std::string& errors, std::string* skipped) {
+  for (const std::string& line : model::split(errors, '\n')) {
+    const bool is_list = line.starts_with("could not load snapshots");
+    if (!line.starts_with("could not load snapshot") && !line.starts_with("Ignoring \"")) continue;
+    const std::string why = "restic says: " + model::printable(ellipsis(line, kResticReasonMax));
+    if (is_list || !skipped) return fail(ErrorKind::unavailable, why);
+    *skipped = why;
+  }
+  return {};
+}
+
 // Returns the end for reading, and the end for writing.
 Result<std::pair<Descriptor, Descriptor>> restic_pipe() {
   int ends[2];
@@ -104,8 +116,8 @@ struct Restic::Process {
   os::Child child;
   Descriptor errors;
 
-  os::Result<std::string> errors_so_far() const {
-    return os::read_up_to(errors.get(), kResticErrorBytesMax, "restic's errors", 0);
+  os::Result<std::string> errors_so_far(size_t bytes_max = kResticErrorBytesMax) const {
+    return os::read_up_to(errors.get(), bytes_max, "restic's errors", 0);
   }
   // Waits for the end.
   Status finish() {
@@ -181,7 +193,8 @@ Status Restic::reach() const {
 }
 
 Result<std::string> Restic::attempt(const Words& words,
-                                    const std::function<Status(const Write&)>& produce) const {
+                                    const std::function<Status(const Write&)>& produce,
+                                    std::string* skipped) const {
   SKEP_TRY_ASSIGN(auto ends, restic_pipe());
   SKEP_TRY_ASSIGN(const Descriptor output, os::memory_file());
   SKEP_TRY_ASSIGN(Process process, start(words, ends.first.get(), output.get()));
@@ -197,14 +210,17 @@ Result<std::string> Restic::attempt(const Words& words,
   ends.second.reset();
   SKEP_TRY(process.finish());
   SKEP_TRY(piped);
+  // After many retries, the line that counts may come late.
+  SKEP_TRY_ASSIGN(const std::string errors, process.errors_so_far(kResticOutputBytesMax));
+  SKEP_TRY(check_skipped(errors, skipped));
   return or_error(ErrorKind::internal,
                   os::read_up_to(output.get(), kResticOutputBytesMax, "restic's output", 0));
 }
 
-Result<std::string> Restic::run(const Words& words) const {
+Result<std::string> Restic::run(const Words& words, std::string* skipped) const {
   const model::WallTime deadline = now() + lock_wait_;
   for (bool is_first = true;; is_first = false) {
-    Result<std::string> output = attempt(words, nullptr);
+    Result<std::string> output = attempt(words, nullptr, skipped);
     if (output || output.error().kind != ErrorKind::busy) return output;
     if (!is_first && now() >= deadline) return output;
     if (!is_first) std::this_thread::sleep_for(kLockRetryPause);

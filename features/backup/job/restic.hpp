@@ -31,8 +31,9 @@ class Restic {
   // nothing. Errors: denied for a wrong password; not_found only if the store has said that there is
   // no repository; deadline; unavailable.
   Status reach() const;
-  // Runs `restic WORDS`, and returns its standard output.
-  Result<std::string> run(const Words& words) const;
+  // Runs `restic WORDS`, and returns its standard output. restic skips a snapshot that it can't read,
+  // and still exits with 0. That is an error here, unless `skipped` is given to get restic's reason.
+  Result<std::string> run(const Words& words, std::string* skipped = nullptr) const;
   // Runs `restic WORDS`, and gives `consume` a pipe with its standard output. The pipe also ends if
   // restic fails, so the data is complete only if this call succeeds.
   Status read(const Words& words, const std::function<Status(int pipe)>& consume) const;
@@ -49,7 +50,8 @@ class Restic {
   struct Process;
   Result<Process> start(const Words& words, int input, int output) const;
   Result<std::string> attempt(const Words& words,
-                              const std::function<Status(const Write&)>& produce) const;
+                              const std::function<Status(const Write&)>& produce,
+                              std::string* skipped = nullptr) const;
 
   Words options_;
   Words environment_;

@@ -40,6 +40,10 @@ Result<std::vector<Listed>> candidates(const Job& job, const Catalog& catalog) {
   const JobRequest& request = job.request;
   if (!request.backups.empty())
     return catalog.find(request.backups[0]).map([](const Listed& one) { return std::vector{one}; });
+  if (!catalog.is_whole)
+    return fail(ErrorKind::unavailable,
+                "a snapshot can't be read, and may be the newest backup; try again, or choose one "
+                "from `skep backup ls` with --backup");
   std::map<std::string, std::vector<Listed>> by_cluster;
   for (const Listed& one : catalog.backups) {
     if (request.at && one.time > request.at) continue;

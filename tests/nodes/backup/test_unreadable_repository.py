@@ -1,12 +1,13 @@
-"""`skep backup init` creates a repository only where the store has said that there is none.
+"""What `skep backup` can't read in a repository never counts as absent.
 
 SPDX-License-Identifier: Apache-2.0
 """
+import shutil
 import subprocess
 
 import pytest
 
-from backups import PASSWORD, sftp_repository
+from backups import PASSWORD, Repository, back_up, labelled_volume, sftp_repository
 from harness import needs, node1
 from s3 import KEYS, S3
 from sshd import SSHD
@@ -48,3 +49,22 @@ def test_an_sftp_server_gets_a_repository_only_once_it_answers():
     init(*remote, fails=f"{REFUSED}.*Host key verification failed")
     assert CREATED in init(*remote, "--known-hosts", known_hosts)
     assert OPENED in init(*remote, "--known-hosts", known_hosts)
+
+
+def test_a_backup_that_cannot_be_listed_keeps_its_volumes_and_no_older_one_is_restored(tmp_path):
+    repository = Repository(tmp_path / "repository").init()
+    file = labelled_volume("notes", node1) / "file"
+    for text in "old", "new":
+        file.write_text(text)
+        newest = back_up()
+    (snapshot,) = (repository.path / "snapshots").glob(newest + "*")
+    whole = snapshot.read_bytes()
+    snapshot.write_bytes(whole[::-1])
+    shutil.rmtree(node1.folder / "data/backup-cache")
+    refusal = node1.skep("backup prune", fails="")
+    assert len(repository.snapshots("skep-volume")) == 2
+    assert "nothing is deleted while a snapshot can't be read" in refusal
+    node1.skep("backup restore --volume notes --replace", fails="may be the newest backup")
+    assert "WARNING: a backup may be missing" in node1.skep("backup ls", stderr=subprocess.STDOUT)
+    snapshot.write_bytes(whole)
+    assert repository.texts("notes") == ["new"]
