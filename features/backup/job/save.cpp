@@ -417,6 +417,7 @@ class BackupRun {
     for (Reading& one : readings) {
       if (one.is_ready && !saved) note_failure(one, saved.error());
       if (one.is_ready) outcomes_[one.step.item.key()] = {Outcome::Kind::saved, one.copy};
+      if (one.is_ready) saved_steps_.insert_or_assign(one.step.item.key(), one.step);
       if (one.name != one.step.item.name) remove_borrowed_volume(one);
     }
     return fatal_;
@@ -538,7 +539,21 @@ class BackupRun {
     return report;
   }
 
+  // A service may have started or stopped since its volume was read. The copy has the dump of then.
+  void recall_dumps() {
+    for (Moment& moment : plan_.moments) {
+      for (Step& step : moment.steps) {
+        const auto read = saved_steps_.find(step.item.key());
+        if (read == saved_steps_.end()) continue;
+        step.commands = read->second.commands;
+        step.has_old_dump = read->second.has_old_dump;
+        step.needs_dump = read->second.needs_dump;
+      }
+    }
+  }
+
   Result<JobReport> conclude() {
+    recall_dumps();
     SKEP_TRY(reached_.get());
     tell_progress("Saving the cluster's state");
     SKEP_TRY(cli::download_snapshot(work_.daemon, Json{{"plain", true}}, "cluster.snapshot"));
@@ -590,6 +605,7 @@ class BackupRun {
   Clock::time_point fetched_at_;
   std::set<std::string> names_;  // of the items in the first plan
   Outcomes outcomes_;
+  std::map<std::string, Step> saved_steps_;  // as they were when read; by Item::key()
   // Each command runs once, even if its task has several volumes. The time is that of its end.
   std::map<Command, std::pair<Status, model::WallTime>> commands_;
   std::set<std::string> hanging_;  // stacks, and services that have none

@@ -75,6 +75,8 @@ void add_moment(const Moment& moment, const Outcomes& outcomes, const Manifest& 
       manifest.entries.push_back({step.item, before->copy});
     } else if (copy && *copy) {
       manifest.entries.push_back({step.item, **copy});
+      if (step.needs_dump)
+        manifest.failures.push_back({"the dump in " + step.item.title(), kOldDumpAdvice});
       if (step.has_old_dump && step.commands.empty() && (*copy)->dumped_at) {
         manifest.notes.push_back(fmt::format("no task has {}, so its dump is from {}",
                                              step.item.title(), second_text((*copy)->dumped_at)));

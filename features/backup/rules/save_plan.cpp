@@ -214,9 +214,13 @@ class SavePlanner {
       return;
     }
     step.has_old_dump = true;
-    step.needs_dump |= spec && !has_running_task(mount.service) &&
-                       (step.item.kind != Item::Kind::local || model::is_job(spec->mode) ||
-                        std::ranges::count(step.item.holders, mount.service, &Holder::service) > 0);
+    if (!spec) return;
+    // Each dump is made in a task, which could write afterwards. So none is newer than the last task.
+    const bool is_its_data =
+        step.item.kind != Item::Kind::local || model::is_global(spec->mode) ||
+        std::ranges::count(step.item.holders, mount.service, &Holder::service) > 0;
+    step.needs_dump |=
+        model::is_job(spec->mode) || (is_its_data && !has_wanted_task(mount.service));
   }
 
   bool has_task(const std::string& service,

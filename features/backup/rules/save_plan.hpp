@@ -32,7 +32,8 @@ struct Step {
   bool is_mounted_anew = false;
   // A label asks for a command, but no replica has the item any more, so its dump is an old one.
   bool has_old_dump = false;
-  bool needs_dump = false;   // it is the data of a service that is scaled to 0, and not a leftover
+  // It is the data of a service that is stopped, and not a leftover. So the backup is partial.
+  bool needs_dump = false;
   std::string outer_bind{};  // see outer_bind()
 };
 
@@ -41,6 +42,11 @@ struct Moment {
   std::vector<Step> steps;
   std::vector<std::string> services{};  // those that are paused or stopped for it
 };
+
+// Why a step with `needs_dump` has no new dump.
+inline constexpr char kOldDumpAdvice[] =
+    "its service has run since the last one, and has no task for the command; start it, or label "
+    "it skep.backup=pause";
 
 struct SavePlan {
   std::vector<Moment> moments;

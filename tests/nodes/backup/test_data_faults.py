@@ -9,8 +9,8 @@ import shutil
 
 import pytest
 
-from backups import (Repository, back_up, clear, device, labelled_volume, listed, mount_own_folder, nodes_of, problems,
-                     remove_services, renamed_node, share, stalled_upload, start_service)
+from backups import (Repository, back_up, clear, device, held_backup, labelled_volume, listed, mount_own_folder, nodes_of,
+                     problems, remove_services, renamed_node, share, stalled_upload, start_service)
 from harness import DIR, HTTPD, TREE, Cluster, Matching, eventually, needs, node1, node2, node3, playground, run
 from volume_files import ends, path_of
 
@@ -93,6 +93,24 @@ def test_a_backup_is_partial_if_the_database_for_its_command_has_crashed(reposit
     node1.skep("backup run", status=1, fails="is partial; it has no new copy of volume dumps .*service db has no running task")
     assert (listed("State"), problems()) == (["complete", "partial"], ["the last backup failed"])
     assert repository.texts("dumps") == ["old"]
+
+
+@pytest.mark.parametrize("mode", ["replicated", "global"])
+def test_a_backup_is_partial_until_a_stopped_service_has_written_a_new_dump(repository, mode):
+    start_service("db", f"--label 'skep.backup=exec:cp /data/rows /data/dump' --mode {mode} --constraint node.hostname=={node2} "
+                        "--mount source=data,target=/data")
+    rows = path_of("data", 2) / "rows"
+    rows.write_text("old")
+    back_up()
+    rows.write_text("new")
+    node1.skep("stack stop db")
+    node1.skep("backup run", status=1, fails="is partial; it has no new copy of the dump in volume data .*start it")
+    assert (repository.texts("data", "dump"), repository.texts("data", "rows")) == (["old"], ["new"])
+    with held_backup(node2, "capture") as client:
+        node1.skep("stack start db")
+    ends(client, 1, "is partial; it has no new copy of the dump")
+    back_up()
+    assert repository.texts("data", "dump") == ["new"]
 
 
 def test_a_workers_volume_does_not_pass_for_a_share_of_its_name(repository, tmp_path):

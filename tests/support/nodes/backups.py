@@ -192,16 +192,21 @@ def without_staging(node):
 
 
 @contextlib.contextmanager
-def between_passes(node):
-    """Yields the client of a backup that has made its first pass on the node, and has paused the containers there."""
+def held_backup(node, action):
+    """Yields the client of a backup that waits before that action of skep-archive on the node."""
     gate = node.folder / "gate"
-    with archiver_hook(node, "mapped", f"touch {gate}; while [ -e {gate} ]; do sleep 0.05; done"):
+    with archiver_hook(node, action, f"touch {gate}; while [ -e {gate} ]; do sleep 0.05; done"):
         client = start("backup run")
         eventually(gate.exists)
         try:
             yield client
         finally:
             gate.unlink()
+
+
+def between_passes(node):
+    """Yields the client of a backup that has made its first pass on the node, and has paused the containers there."""
+    return held_backup(node, "mapped")
 
 
 @contextlib.contextmanager
