@@ -20,7 +20,7 @@ std::string known_machines_path() {
 
 Result<KnownPairs> read_known_pairs() {
   KnownPairs pairs;
-  if (::access(known_machines_path().c_str(), F_OK) != 0) return pairs;
+  if (::access(known_machines_path().c_str(), F_OK) != 0 && errno == ENOENT) return pairs;
   SKEP_TRY_ASSIGN(const std::string text, os::read_file(known_machines_path()));
   for (const std::string& line : model::split(text, '\n')) {
     if (const size_t gap = line.rfind(' '); gap != line.npos)

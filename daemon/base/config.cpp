@@ -450,8 +450,9 @@ Config default_config() {
 }
 
 Result<Config> load_config(const std::string& path) {
-  std::error_code missing;
-  if (path.empty() && !std::filesystem::exists(kDefaultPath, missing)) return default_config();
+  std::error_code unreadable;  // then the defaults might name other folders than the node's data
+  if (path.empty() && !std::filesystem::exists(kDefaultPath, unreadable) && !unreadable)
+    return default_config();
   const std::string file = path.empty() ? kDefaultPath : path;
   const os::Result<std::string> text = os::read_file(file);
   if (!text)

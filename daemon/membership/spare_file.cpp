@@ -3,8 +3,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/spare_file.hpp"
 
-#include <fstream>
-
 #include "daemon/base/log.hpp"
 #include "daemon/storage/file_system.hpp"
 #include "sdk/os/files.hpp"
@@ -39,7 +37,7 @@ void restore_from_spare(const std::string& path) {
 
 void update_spare(const std::string& path) {
   const std::string present = written_part_of(path);
-  if (present == written_part_of(path + kSpareSuffix)) return;
+  if (present.empty() || present == written_part_of(path + kSpareSuffix)) return;
   const auto spare = storage::machine_files()->create(path + kSpareSuffix);
   warn_of_spare(spare ? (*spare)->write(0, present) : fail(spare.error()));
 }
@@ -50,8 +48,13 @@ void remove_spare(const std::string& path) {
 
 Result<std::string> persistent_name(const std::string& file, const std::string& hostname) {
   restore_from_spare(file);
-  std::string name;
-  if (!std::getline(std::ifstream(file), name) || name.empty()) {
+  const os::Result<std::string> text = os::read_file(file);
+  if (!text && text.error().number != ENOENT)
+    return fail(ErrorKind::internal, text.error().message() +
+                                         "; repair it, or replace it by a file with the host name "
+                                         "under which this node first ran");
+  std::string name = text ? text->substr(0, text->find('\n')) : "";
+  if (name.empty()) {
     name = hostname;
     SKEP_TRY(storage::replace_file(*storage::machine_files(), file, name + "\n"));
   }

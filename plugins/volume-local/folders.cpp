@@ -78,13 +78,17 @@ std::vector<std::string> Folders::names() const {
 
 bool Folders::has(const std::string& volume) const {
   struct stat entry = {};
-  return lstat(data(volume).c_str(), &entry) == 0 && S_ISDIR(entry.st_mode);
+  if (lstat(data(volume).c_str(), &entry) == 0) return S_ISDIR(entry.st_mode);
+  return errno != ENOENT && errno != ENOTDIR && errno != ENAMETOOLONG;
 }
 
 std::optional<Record> Folders::read(const std::string& volume) const {
   if (!has(volume)) return std::nullopt;
   const std::string path = folder(volume) + "/volume.json";
-  const json document = json::parse(os::read_or_empty(path), nullptr, false);
+  const os::Result<std::string> text = os::read_file(path);
+  if (!text && text.error().number != ENOENT)
+    throw Failure(SKEP_E_INTERNAL, text.error().message());
+  const json document = json::parse(text.value_or(""), nullptr, false);
   if (document.is_discarded()) {
     throw Failure(SKEP_E_INTERNAL,
                   path + R"( is missing or damaged: write {"version":1,"options":{}} into it, )"

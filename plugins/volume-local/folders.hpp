@@ -40,6 +40,7 @@ class Folders {
   void make_private() const;
 
   std::vector<std::string> names() const;
+  // Also true if the disk gives no answer, because a volume that counts as gone is forgotten.
   bool has(const std::string& volume) const;
   // Reads the volume's record; nullopt if there is no such volume. Throws Failure(SKEP_E_INTERNAL).
   std::optional<Record> read(const std::string& volume) const;

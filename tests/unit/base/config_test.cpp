@@ -2,9 +2,14 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/base/config.hpp"
 
+#include <sys/wait.h>
+#include <unistd.h>
+
 #include <catch2/catch.hpp>
 
 #include "core/base/text.hpp"
+#include "tests/unit/skip.hpp"
+#include "tests/unit/temporary_folder.hpp"
 
 using namespace skep;
 
@@ -208,4 +213,15 @@ TEST_CASE("an explicitly named configuration file must exist") {
   const auto config = base::load_config("/nonexistent/skepd.toml");
   REQUIRE_FALSE(config);
   CHECK(config.error().message.ends_with(": No such file or directory"));
+}
+
+TEST_CASE("the defaults don't stand in for a configuration file that can't be examined") {
+  testing::need_root();
+  const testing::TemporaryFolder root;
+  REQUIRE(symlink("etc", root.file("etc").c_str()) == 0);  // a loop, which even root can't pass
+  const pid_t child = fork();
+  if (child == 0) _exit(chroot(root.path().c_str()) == 0 && !base::load_config("") ? 0 : 1);
+  int status = -1;
+  REQUIRE(waitpid(child, &status, 0) == child);
+  CHECK(status == 0);
 }

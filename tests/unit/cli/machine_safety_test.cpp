@@ -1,10 +1,14 @@
 // When `skep machine` may restart or remove a node.
 // SPDX-License-Identifier: Apache-2.0
+#include <unistd.h>
+
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>
 
+#include "cli/machine/known_machines.hpp"
 #include "cli/machine/safety.hpp"
 #include "core/base/ids.hpp"
+#include "tests/unit/temporary_folder.hpp"
 
 using namespace skep;
 using namespace skep::cli::machine;
@@ -102,4 +106,12 @@ TEST_CASE("a release is newer than its candidates") {
   for (size_t a = 0; a < rising.size(); ++a) {
     for (size_t b = 0; b < rising.size(); ++b) CHECK(is_older(rising[a], rising[b]) == (a < b));
   }
+}
+
+TEST_CASE("a list of machines that can't be read doesn't count as empty") {
+  const testing::TemporaryFolder folder;
+  REQUIRE(symlink("skep-machines", folder.file("skep-machines").c_str()) == 0);  // a loop
+  setenv("DOCKER_CONFIG", folder.path().c_str(), 1);
+  CHECK_FALSE(known_machines({"shop", {"ssh://first"}}));
+  unsetenv("DOCKER_CONFIG");
 }

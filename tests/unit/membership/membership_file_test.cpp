@@ -63,5 +63,18 @@ TEST_CASE("a node keeps its original name") {
   CHECK_FALSE(persistent_name(folder.file("no/such/folder"), "first"));
 }
 
+TEST_CASE("a file that can't be read is neither made anew nor copied to its spare") {
+  const testing::TemporaryFolder folder;
+  const std::string file = folder.file("node-name");
+  REQUIRE(symlink("node-name", file.c_str()) == 0);  // a loop, which even root can't read
+  CHECK_FALSE(persistent_name(file, "second"));
+
+  const std::string other = folder.file("other");
+  REQUIRE(symlink("other", other.c_str()) == 0);
+  std::ofstream(other + ".spare") << "first\n";
+  update_spare(other);
+  CHECK(persistent_name(other, "second").value() == "first");
+}
+
 }  // namespace
 }  // namespace skep::membership

@@ -48,6 +48,12 @@ TEST_CASE_METHOD(EmptyRoot, "a volume has its record and data, whatever the umas
   CHECK_FALSE(folders.read("w"));
 }
 
+TEST_CASE_METHOD(EmptyRoot, "a volume that can't be examined doesn't count as gone") {
+  fs::create_symlink("v", folders.folder("v"));  // a loop, which even root can't pass
+  CHECK(folders.names() == std::vector<std::string>{"v"});
+  CHECK_THROWS_WITH(folders.read("v"), Catch::Contains("can't read"));
+}
+
 TEST_CASE_METHOD(EmptyRoot, "a failed create leaves nothing, not even a name") {
   CHECK_THROWS_AS(folders.make("v", {},
                                [](const std::string&, Record&) {
