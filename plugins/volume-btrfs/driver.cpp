@@ -195,14 +195,11 @@ class BtrfsVolumes final : public sdk::VolumeDriver {
     may_go_on();
     const Transfer transfer{request.fifo, base_of(request), may_go_on};
     const Scratch scratch(*this);
-    create_subvolume(scratch.path);
-    const fs::path received = receive_stream(transfer, scratch.path, request.snapshot);
-    // A writable snapshot forgets where its original came from, so no later stream finds it by that.
-    // And a read-only one can be renamed only within its folder.
+    receive_stream(transfer, scratch.path, request.snapshot);
+    // A read-only snapshot can be renamed only within its folder.
     const fs::path draft = snapshot.parent_path() / ".new";
     delete_subvolume(draft);
-    snapshot_subvolume(received, draft, Access::writable);
-    make_read_only(draft);
+    snapshot_subvolume(scratch.path, draft, Access::read_only);
     fs::rename(draft, snapshot);
     commit(snapshot);
   }

@@ -1,9 +1,8 @@
-// Sends and receives snapshots with `btrfs send` and `btrfs receive`.
+// Sends snapshots with `btrfs send`, and receives them (receiver.hpp).
 //
-// `btrfs receive` runs as root, and trusts its stream. So it is confined to a scratch subvolume: that is
-// its root folder and a mount of its own, on which devices don't work. It gets a private copy of the
-// base. A stream names its base by a UUID, which is another one on each node. So ours begins with the
-// sender's 16 bytes, and the private copy poses as a copy of that. The rest is one frame of zstd.
+// A stream begins with the 16 bytes of the UUID that its base has at the sender, which only a receiver of
+// skep 1.0 needs. The rest is one frame of zstd, which holds the commands (commands.hpp), with the files'
+// attributes added (file_flags.hpp).
 //
 // The functions block, and throw sdk::Failure or std::system_error. They call `may_go_on` many times a
 // second, which ends them by throwing.
@@ -23,8 +22,8 @@ struct Transfer {
 };
 
 void send_stream(const Transfer& transfer, const fs::path& snapshot);
-// Returns the subvolume that the stream has made in `scratch`, which must be an empty subvolume. `name`
-// is the file name of the sender's snapshot.
-fs::path receive_stream(const Transfer& transfer, const fs::path& scratch, const std::string& name);
+// Makes the writable subvolume `target`, which stays after a failure too. `name` is the file name of the
+// sender's snapshot.
+void receive_stream(const Transfer& transfer, const fs::path& target, const std::string& name);
 
 }  // namespace skep::volume_btrfs

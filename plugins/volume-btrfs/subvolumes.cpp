@@ -1,5 +1,5 @@
-// Nested subvolumes are found and deleted by their ids, because a container or a hostile stream can put
-// one at a path of any length.
+// Nested subvolumes are found and deleted by their ids, because a container can put one at a path of
+// any length.
 // SPDX-License-Identifier: Apache-2.0
 #include "subvolumes.hpp"
 
@@ -69,11 +69,6 @@ void snapshot_subvolume(const fs::path& from, const fs::path& to, Access access)
   create_at(to, BTRFS_IOC_SNAP_CREATE_V2, arguments);
 }
 
-void make_read_only(const fs::path& path) {
-  uint64_t flags = BTRFS_SUBVOL_RDONLY;
-  check(ioctl(open_folder(path).get(), BTRFS_IOC_SUBVOL_SETFLAGS, &flags) == 0, "protect", path);
-}
-
 void delete_subvolume(const fs::path& path) {
   if (!fs::exists(fs::symlink_status(path))) return;
   const fs::path folder = path.parent_path();
@@ -116,11 +111,8 @@ Uuid uuid_of(const fs::path& path) {
   return std::to_array(info_of(path).uuid);
 }
 
-void pose_as_copy_of(const fs::path& path, const Uuid& uuid) {
-  btrfs_ioctl_received_subvol_args arguments{};
-  std::ranges::copy(uuid, arguments.uuid);
-  check(ioctl(open_folder(path).get(), BTRFS_IOC_SET_RECEIVED_SUBVOL, &arguments) == 0, "mark",
-        path);
+uint64_t transaction_of(const fs::path& path) {
+  return info_of(path).otransid;
 }
 
 }  // namespace skep::volume_btrfs

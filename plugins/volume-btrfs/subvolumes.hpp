@@ -24,7 +24,6 @@ void create_subvolume(const fs::path& path);
 enum class Access : uint8_t { read_only, writable };
 // The snapshot has all that was written before the call, and is on the disk when the call returns.
 void snapshot_subvolume(const fs::path& from, const fs::path& to, Access access);
-void make_read_only(const fs::path& path);
 // Deletes a subvolume with all that are nested in it. Their space is freed later. Succeeds if nothing
 // is at `path`.
 void delete_subvolume(const fs::path& path);
@@ -36,7 +35,7 @@ void commit(const fs::path& folder);
 void free_deleted(const fs::path& folder);
 
 Uuid uuid_of(const fs::path& path);
-// Has `btrfs receive` take this writable subvolume for its copy of the one with `uuid`.
-void pose_as_copy_of(const fs::path& path, const Uuid& uuid);
+// The number of the transaction that has made the subvolume.
+uint64_t transaction_of(const fs::path& path);
 
 }  // namespace skep::volume_btrfs

@@ -13,9 +13,9 @@ from harness import PLUGINS, SKEP, Matching, run
 from standbys import needs_btrfs
 
 pytestmark = [needs_btrfs, pytest.mark.endurance, pytest.mark.skipif(os.geteuid() != 0, reason="a pool needs root")]
-SUBVOL, SNAPSHOT, MKFILE, MKNOD, SYMLINK, LINK, WRITE, CLONE, END = 1, 2, 3, 5, 8, 10, 15, 16, 21
+SUBVOL, SNAPSHOT, MKFILE, MKNOD, SYMLINK, RENAME, LINK, WRITE, CLONE, CHMOD, END, FILEATTR = 1, 2, 3, 5, 8, 9, 10, 15, 16, 18, 21, 24
 ATTRIBUTES = dict(uuid=1, ctransid=2, ino=3, mode=5, rdev=8, path=15, path_link=17, offset=18, data=19, clone_uuid=20, clone_ctransid=21,
-                  clone_path=22, clone_offset=23, clone_len=24)
+                  clone_path=22, clone_offset=23, clone_len=24, path_to=16, fileattr=26)
 
 
 def crc32c(data):
@@ -68,6 +68,13 @@ def test_no_stream_reaches_another_volume_a_device_or_the_machine(driver, tmp_pa
     for attack in (
         [begin, command(WRITE, path="../../victim/_data/secret", offset=0, data="mine")],
         [begin, command(SYMLINK, path="file", ino=257, path_link=outside), write],
+        [begin, command(WRITE, path=outside, offset=0, data="mine")],
+        [begin, command(SYMLINK, path="up", ino=257, path_link=tmp_path), command(WRITE, path="up/outside", offset=0, data="mine")],
+        [begin, command(SYMLINK, path="file", ino=257, path_link=outside), command(CHMOD, path="file", mode=0)],
+        [begin, command(SYMLINK, path="file", ino=257, path_link=outside), command(FILEATTR, path="file", fileattr=256)],
+        [begin, command(CHMOD, path="..", mode=0)],
+        [begin, file, command(RENAME, path="file", path_to="../planted")],
+        [begin, file, write[:-1] + b"!"],
         [begin, command(LINK, path="file", path_link="../../victim/_data/secret"), write],
         [begin, command(MKNOD, path="file", ino=257, mode=stat.S_IFCHR | 0o666, rdev=device), write],
         [begin, file, command(CLONE, path="file", offset=0, clone_len=4096, clone_uuid=uuid, clone_ctransid=1, clone_path="secret", clone_offset=0)],

@@ -2,6 +2,7 @@
 
 SPDX-License-Identifier: Apache-2.0
 """
+import fcntl
 import hashlib
 import os
 import stat
@@ -9,13 +10,44 @@ import struct
 import subprocess
 from pathlib import Path
 
-from harness import PREFIX, SKEP, Matching, Node, eventually, folder, node1
+from harness import PREFIX, SKEP, Matching, Node, eventually, folder, node1, run
 from traffic import IMAGES, converged, replicas
 
 ARCHIVE = node1.folder / "scratch.tar.zst"
 TAR = "tar --zstd --numeric-owner --sparse --acls --xattrs --xattrs-include=* --warning=no-unknown-keyword".split()
 # An access control list as the kernel stores it: the owner, the user 4321, the group, the mask and the others.
 ACL = struct.pack("<I" + "HHi" * 5, 2, 1, 7, -1, 2, 6, 4321, 4, 4, -1, 16, 6, -1, 32, 0, -1)
+
+FS_IOC_GETFLAGS = 0x80086601
+FLAGS = {"A": 0x80, "C": 0x800000, "D": 0x10000, "S": 0x8, "d": 0x40}  # of chattr
+
+
+def flags_of(path):
+    """The letters of FLAGS that a file or folder has."""
+    file = os.open(path, os.O_RDONLY)
+    try:
+        bits = struct.unpack_from("i", fcntl.ioctl(file, FS_IOC_GETFLAGS, bytes(8)))[0]
+    finally:
+        os.close(file)
+    return "".join(letter for letter, bit in FLAGS.items() if bits & bit)
+
+
+def fill_tuned(root):
+    """Makes files with holes and with the attributes of chattr, on btrfs."""
+    (root / "tables").mkdir()
+    run("chattr", "+CD", root / "tables")
+    for name in "tables/rows", "cache", "untuned":
+        (root / name).write_bytes(os.urandom(1 << 20))
+    run("chattr", "+AdS", root / "cache")
+    run("chattr", "+C", root)
+    os.truncate(root / "tables/rows", 16 << 20)
+    with open(root / "tables/rows", "ab") as file:
+        file.write(b"end")
+
+
+def tuning(root):
+    """{path: (its attributes, the megabytes that it takes)}"""
+    return {str(path.relative_to(root)): (flags_of(path), round(path.stat().st_blocks * 512 / 2**20)) for path in (root, *root.rglob("*"))}
 
 
 def fill(root):
