@@ -75,8 +75,10 @@ Loop find_loop(const fs::path& file) {
     const fs::path path = "/dev" / block.filename();
     Descriptor device(::open(path.c_str(), O_RDWR | O_CLOEXEC));
     loop_info64 info{};
-    if (ioctl(device.get(), LOOP_GET_STATUS64, &info) == 0 && info.lo_inode == own.st_ino &&
-        info.lo_device == own.st_dev)
+    const bool has_answered = device && ioctl(device.get(), LOOP_GET_STATUS64, &info) == 0;
+    // These two mean that it was detached meanwhile, or belongs to another container.
+    check(has_answered || errno == ENXIO || errno == ENOENT, "inspect", path);
+    if (has_answered && info.lo_inode == own.st_ino && info.lo_device == own.st_dev)
       return {path, std::move(device)};
   }
   return {"", Descriptor()};

@@ -99,3 +99,12 @@ def test_a_clone_arrives_although_the_copy_of_its_original_lacks_an_attribute(po
     pool.transfer()
     assert (pool.copy / "tables/clone").read_bytes() == (pool.live / "tables/rows").read_bytes()
     assert flags_of(pool.copy / "tables/clone") == "C"
+
+
+def test_a_pool_gets_no_second_loop_device_while_its_first_does_not_answer(pool):
+    if not (pool.root / "pool.img").exists():
+        pytest.skip("the test's folder is on btrfs")
+    device = run("findmnt", "-no", "SOURCE", pool.root / "volumes")
+    # In a mount namespace of its own. Without loop-control, a faulty driver can't harm the pool.
+    script = f'umount {pool.root}/volumes; for one in {device} /dev/loop-control; do mount --bind /dev/null $one; done; exec "$@"'
+    pool.call(("get", "live", {}), prefix=("unshare", "--mount", "sh", "-ec", script, "sh"), fails=f"can't inspect {device}")
