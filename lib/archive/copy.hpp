@@ -30,6 +30,7 @@ struct Entry {
   std::string symlink;   // the text of a symbolic link
   std::string hardlink;  // an earlier name of the same file
   Attributes attributes;
+  int flags = 0;                                 // see flags_of()
   std::vector<std::pair<off_t, off_t>> extents;  // start and size of a sparse file's data
   // Reads a regular file's content. Unset for other types, and if `hardlink` is set.
   std::function<Status(const PieceSink&)> content;
@@ -42,7 +43,7 @@ using Source = std::function<Status(const Sink&)>;
 enum class Detail : uint8_t {
   content,  // only folders, regular files and, if possible, symbolic links
   basic,    // also owners (by number), modes, times, hard links and FIFOs
-  exact,    // also devices, holes, extended attributes and ACLs
+  exact,    // also devices, holes, extended attributes, ACLs and the flags of `chattr`
 };
 
 struct ReadOptions {

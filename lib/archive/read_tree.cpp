@@ -120,6 +120,9 @@ class TreeReader {
     if (options_.detail == Detail::exact) {
       if (is_regular && open_data() < 0) return skip_if_gone(entry.name);
       if (!read_attributes(file, entry)) return skip_if_gone(entry.name);
+      if (is_regular) entry.flags = flags_of(data);
+      if (S_ISDIR(entry.about.st_mode))
+        entry.flags = flags_of(Descriptor(openat(file.get(), ".", O_DIRECTORY)));
     }
     if (options_.detail != Detail::content) entry.hardlink = earlier_name(entry);
     if (is_regular && entry.hardlink.empty()) {

@@ -4,9 +4,11 @@
 
 #include <dirent.h>
 #include <fcntl.h>
+#include <linux/fs.h>
 #include <linux/limits.h>
 #include <linux/magic.h>
 #include <linux/openat2.h>
+#include <sys/ioctl.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -122,6 +124,23 @@ std::optional<Attributes> attributes_of(const std::string& path) {
     if (length >= 0) all[name] = value.substr(0, static_cast<size_t>(length));
   }
   return all;
+}
+
+// Not `a` and `i`: the next restore couldn't replace such a file.
+constexpr int kKeptFlags = FS_NOATIME_FL | FS_NOCOW_FL | FS_NODUMP_FL | FS_DIRSYNC_FL | FS_SYNC_FL;
+
+int flags_of(const Descriptor& file) {
+  int flags = 0;
+  return ioctl(file.get(), FS_IOC_GETFLAGS, &flags) == 0 ? flags & kKeptFlags : 0;
+}
+
+void add_flags(const Descriptor& file, int flags) {
+  // One at a time, because a file system refuses all if it lacks one.
+  for (int left = flags & kKeptFlags, all = 0; left != 0; left &= left - 1) {
+    if (ioctl(file.get(), FS_IOC_GETFLAGS, &all) != 0) return;
+    all |= left & -left;
+    ioctl(file.get(), FS_IOC_SETFLAGS, &all);
+  }
 }
 
 Descriptor Tree::find(const fs::path& path, int flags) const {

@@ -66,6 +66,13 @@ inline constexpr const char* kDefaultAcl = "system.posix_acl_default";
 // on failure.
 std::optional<Attributes> attributes_of(const std::string& path);
 
+// The attributes A, C, d, D and S of `chattr`, as FS_*_FL bits. They only tune a file, and each file system
+// has its own. So one that can't be read or set is left out. `file` is a regular file or a folder, and not
+// opened with O_PATH.
+int flags_of(const Descriptor& file);
+// Removes none. C takes effect only on an empty file.
+void add_flags(const Descriptor& file, int flags);
+
 // A folder that acts as the root of all paths in it.
 struct Tree {
   // Opens `path` with O_PATH and `flags`. On failure, returns an empty Descriptor and sets errno.

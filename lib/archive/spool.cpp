@@ -139,6 +139,7 @@ Status Spool::add(const Entry& entry, const Tick& tick) {
   for (const std::string* text : {&entry.name, &entry.symlink, &entry.hardlink})
     put_text(file, *text);
   put_plain(file, entry.about);
+  put_plain(file, entry.flags);
   put_plain(file, entry.attributes.size());
   for (const auto& [name, value] : entry.attributes) {
     put_text(file, name);
@@ -233,6 +234,7 @@ Status Spool::replay(const Sink& sink) {
     Entry entry;
     for (std::string* text : {&entry.name, &entry.symlink, &entry.hardlink}) *text = get_text(file);
     entry.about = get_plain<struct stat>(file);
+    entry.flags = get_plain<int>(file);
     for (auto attributes = get_plain<size_t>(file); attributes > 0; --attributes) {
       const std::string name = get_text(file);
       entry.attributes[name] = get_text(file);

@@ -210,6 +210,7 @@ Status tidy(const std::string& id) {
   if (committed) {
     SKEP_TRY_ASSIGN(const Attributes attributes, user_attributes(ready));
     SKEP_TRY(replace_attributes(".", attributes));
+    add_flags(open_folder("."), flags_of(open_folder(ready)));
     SKEP_TRY_ASSIGN(times[1], copy_owner_and_mode(ready, "."));
     SKEP_TRY(move_files(ready, ".", staging));
   } else if (has_new && has_old) {

@@ -133,6 +133,9 @@ class TarReader {
     if (!exact_ || !archive_entry_atime_is_set(header))
       entry.about.st_atim = exact_ ? timespec{0, UTIME_NOW} : entry.about.st_mtim;
     if (exact_) entry.attributes = attributes_in(header);
+    unsigned long set = 0, cleared = 0;
+    if (exact_) archive_entry_fflags(header, &set, &cleared);
+    entry.flags = static_cast<int>(set);
     // Reject a tar entry that is a hard link but also carries file content. That content would be
     // lost, because we never write to an existing file.
     if (exact_ && !entry.hardlink.empty() && entry.about.st_size > 0)
@@ -216,6 +219,7 @@ class TarWriter {
     archive_entry_copy_stat(header, &entry.about);
     archive_entry_unset_atime(header);
     archive_entry_unset_ctime(header);
+    archive_entry_set_fflags(header, static_cast<unsigned long>(entry.flags), 0);
     if (!entry.hardlink.empty()) {
       archive_entry_copy_hardlink(header, entry.hardlink.c_str());
     } else if (!entry.symlink.empty()) {

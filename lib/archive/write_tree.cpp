@@ -6,6 +6,7 @@
 // destination is a staging folder, which is removed after an error.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
+#include <linux/fs.h>
 #include <sys/random.h>
 #include <sys/xattr.h>
 
@@ -45,6 +46,8 @@ class TreeWriter {
       // folder's owner must not change, so in a container set only the timestamps.
       SKEP_TRY(tree_.is_container ? set_times(folder, metadata, path)
                                   : set_metadata(folder, metadata, path));
+      if (metadata.flags != 0)
+        add_flags(Descriptor(openat(folder.get(), ".", O_DIRECTORY)), metadata.flags);
     }
     return {};
   }
@@ -63,6 +66,7 @@ class TreeWriter {
   struct Metadata {
     struct stat about;
     Attributes attributes;
+    int flags = 0;  // of a folder
   };
 
   tl::unexpected<Error> refuse(const std::string& why) const {
@@ -145,7 +149,7 @@ class TreeWriter {
       folder_bytes_ += kRecordBytes + name.size() + value.size();
     if (folder_bytes_ > kFolderMemoryBytesMax)
       return fail(ErrorKind::too_large, "the archive has too many folders");
-    folders_[path] = {entry.about, entry.attributes};
+    folders_[path] = {entry.about, entry.attributes, entry.flags};
     return {};
   }
 
@@ -189,7 +193,9 @@ class TreeWriter {
       }
       return {};
     };
+    add_flags(file, entry.flags & FS_NOCOW_FL);  // S would slow the writes down
     SKEP_TRY(entry.content(store));
+    add_flags(file, entry.flags & ~FS_NOCOW_FL);
     const off_t size = entry.about.st_size;
     if (end != size) SKEP_TRY(must_at(ftruncate(file.get(), size), path));  // it ends in a hole
     SKEP_TRY(set_metadata(file, {entry.about, entry.attributes}, path));

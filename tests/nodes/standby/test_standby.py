@@ -4,12 +4,14 @@ SPDX-License-Identifier: Apache-2.0
 """
 import json
 import time
+from pathlib import Path
 
 import pytest
 
 from backups import Repository, back_up
 from harness import BUSYBOX, Matching, Repeated, eventually, needs, node1
 from standbys import await_copy, cut_power, inside, needs_btrfs, places, pool_of, read_volume, serve, standby, volumes_on
+from volume_files import ARCHIVE, fill_tuned, path_of, tuning
 
 pytestmark = [needs_btrfs, pytest.mark.cluster(3)]
 
@@ -67,6 +69,34 @@ def test_a_volume_with_data_is_converted_by_one_command():
     assert standby("old")["Hostname"] == second.name
     assert inside("old", "cat /data/link; stat -c %h /data/link; stat -c %u /data") == "kept\n2\n70"
     node1.skep("service rm old")
+
+
+@pytest.mark.endurance
+@needs("restic")
+def test_holes_and_attributes_outlast_a_switch_a_move_and_both_kinds_of_backup(tmp_path):
+    def files_of(volume, node):  # only the node has its pool mounted
+        return Path(f"/proc/{node.pid()}/root{path_of(volume, node.number)}")
+
+    serve("tuned", options="--label skep.standby=5s --label skep.backup=pause")
+    first, second = places("tuned")
+    fill_tuned(files_of("tuned_data", first))
+    wanted = tuning(files_of("tuned_data", first))
+    node1.skep("standby switch tuned")
+    found = {"switch": tuning(files_of("tuned_data", second))}
+    for name in "archived", "scheduled":
+        node1.skep(f"--node {first} volume create --driver volume-btrfs {name}")
+    node1.skep("volume backup tuned_data", ARCHIVE)
+    node1.skep(f"volume restore --node {first} archived", ARCHIVE)
+    found["archive"] = tuning(files_of("archived", first))
+    node1.skep("volume move archived", second)
+    found["move"] = tuning(files_of("archived", second))
+    Repository(tmp_path / "repository").init()
+    node1.skep("backup run", check=False)  # other tests' volumes may make it partial
+    node1.skep("backup restore --volume tuned_data --as scheduled --replace")
+    found["backup"] = tuning(files_of("scheduled", first))
+    assert found == dict.fromkeys(found, wanted)
+    node1.skep("backup off")
+    node1.skep("service rm tuned")
 
 
 @pytest.mark.endurance
