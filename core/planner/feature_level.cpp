@@ -6,6 +6,7 @@
 #include <map>
 
 #include "core/planner/module.hpp"
+#include "core/store/early_volumes.hpp"
 
 namespace skep::planner {
 namespace {
@@ -25,7 +26,11 @@ class FeatureLevels final : public Module {
 
   // Raises the cluster's feature level if all managers support a higher one, unless the cluster's
   // spec sets hold_feature_level.
-  void decide(store::Draft& draft, model::WallTime, Batch&) override {
+  void decide(store::Draft& draft, model::WallTime, Batch& batch) override {
+    // Each step is committed before the next, and so before the level rises further.
+    if (store::is_early(draft) && !std::exchange(batch.unfinished, true))
+      store::complete_early_rows(draft);
+    if (batch.unfinished) return;
     const store::Row<model::Cluster> cluster = draft.cluster();
     if (!cluster || managers_.empty() || cluster->spec.hold_feature_level == true) return;
     FeatureLevel lowest = model::kNewestFeatureLevel;

@@ -9,6 +9,7 @@
 
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
+#include "core/model/codec/early.hpp"
 #include "core/model/codec/transaction.pb.h"
 
 namespace skep::store {
@@ -186,6 +187,8 @@ std::string encode(const Transaction& transaction) {
 }
 
 Result<Transaction> decode_transaction(std::string_view bytes) {
+  const std::optional<std::string> converted = codec::convert_early_entry(bytes);
+  if (converted) bytes = *converted;
   google::protobuf::Arena arena;
   proto::Entry& entry = *google::protobuf::Arena::CreateMessage<proto::Entry>(&arena);
   if (bytes.size() > static_cast<size_t>(std::numeric_limits<int>::max()) ||

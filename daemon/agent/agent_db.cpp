@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "core/model/codec/codec.hpp"
+#include "core/model/codec/early.hpp"
 #include "core/model/codec/service.pb.h"
 #include "core/model/codec/task.pb.h"
 #include "core/rules/networks.hpp"
@@ -162,10 +163,13 @@ Result<StoredTask> decode_task(const Statement& row) {
   StoredTask task;
   if (!read_fields(json::parse(row.bytes(4), nullptr, false), task))
     return fail(ErrorKind::internal, "the stored text is damaged");
-  SKEP_TRY_ASSIGN(task.assigned.task, decoded<proto::Task>(row.bytes(1)));
+  const std::string assigned(row.bytes(1)), status(row.bytes(3));
+  SKEP_TRY_ASSIGN(task.assigned.task,
+                  decoded<proto::Task>(codec::convert_early_task(assigned).value_or(assigned)));
   SKEP_TRY_ASSIGN(model::TaskSpec spec, decoded<proto::TaskSpec>(row.bytes(2)));
   task.assigned.spec = std::make_shared<const model::TaskSpec>(std::move(spec));
-  SKEP_TRY_ASSIGN(task.status, decoded<proto::TaskStatus>(row.bytes(3)));
+  SKEP_TRY_ASSIGN(task.status,
+                  decoded<proto::TaskStatus>(codec::convert_early_status(status).value_or(status)));
   return task;
 }
 

@@ -5,6 +5,7 @@
 // prerequisites, a request before these meets them.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/rules/image_reference.hpp"
+#include "core/store/early_volumes.hpp"
 #include "core/store/state_codec.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/random_ids.hpp"
@@ -43,7 +44,7 @@ struct Merge {
 
 Result<Merge> plan_merge(std::string_view body, const store::View& view, model::WallTime now) {
   const std::string_view line = body.substr(0, body.find('\n'));
-  SKEP_TRY_ASSIGN(const MergeRequest asked, decode_text<MergeRequest>(line));
+  SKEP_TRY_ASSIGN(MergeRequest asked, decode_text<MergeRequest>(line));
   SKEP_TRY(validate(asked.manifest));
   body.remove_prefix(std::min(line.size() + 1, body.size()));
   SKEP_TRY_ASSIGN(const storage::Archive archive, storage::read_archive(body, std::nullopt));
@@ -51,6 +52,8 @@ Result<Merge> plan_merge(std::string_view body, const store::View& view, model::
   store::Store saved;
   saved.load(archive.manifest.index.value, std::move(state));
   if (!saved.cluster()) return fail(ErrorKind::invalid, "the snapshot holds no cluster");
+  store::complete_early_rows(saved);
+  complete_first_manifest(asked.manifest, saved);
   if (saved.cluster()->feature_level > view.cluster()->feature_level)
     return fail(ErrorKind::conflict, "the backup is from a newer skep; upgrade the managers first");
   base::RandomIds ids;

@@ -10,6 +10,7 @@
 
 #include "cli/clock.hpp"
 #include "core/base/text.hpp"
+#include "features/backup/job/first_manifest.hpp"
 #include "features/backup/json.hpp"
 #include "features/backup/rules/state.hpp"
 #include "lib/os_error.hpp"
@@ -180,6 +181,7 @@ Result<Manifest> read_manifest(const Restic& restic, const Listed& backup) {
   const int64_t version = cli::integer_at(parse_json<Json>(text), "/Version");
   if (std::cmp_greater(version, kManifestVersion))
     manifest.version = static_cast<uint64_t>(version);
+  if (version == 0) manifest = decode_first_manifest(text).value_or(Manifest());
   Status valid = validate(manifest);
   if (valid && manifest.entries.size() != backup.volumes) valid = validate(Manifest());
   if (!valid) return fail(valid.error().within("backup " + backup.id));

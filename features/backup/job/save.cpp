@@ -41,7 +41,6 @@ constexpr int kUploadTriesMax = 3;
 constexpr std::chrono::minutes kLinkWaitMax{2}, kScheduledLinkWaitMax{35};
 constexpr std::chrono::seconds kLinkPoll{5};
 constexpr std::chrono::minutes kStallWhileStopped{15};  // as long as a node lets containers wait
-constexpr size_t kVolumeLabelsBytesMax = 16 << 10;
 constexpr size_t kPausesMax = 500, kNotesMax = 100;
 
 // Runs `command` with the shell of its task's container.
@@ -73,22 +72,6 @@ Status run_command(const cli::Daemon& daemon, const Command& command, cli::Deadl
     if (!line.empty()) tell("  | " + line);
   }
   return fail(ErrorKind::unavailable, "its command exited with " + cli::compact(code));
-}
-
-// Takes what a restore needs of the node's word about a volume. skep's own labels are left out,
-// except those that describe a stack's folder: the others would be a worker's say in later backups.
-void note_settings(const CaptureNote& found, Copy& copy) {
-  model::Labels options = found.driver.options;
-  copy.size_option = model::label_value(options, "size").substr(0, 32);
-  options.erase("size");
-  copy.has_settings = !model::is_plain_volume({found.driver.name, options});
-  copy.is_file = found.type == CaptureNote::Type::file;
-  size_t bytes = 0;
-  for (const auto& [name, value] : found.labels) {
-    const bool is_kept = !name.starts_with("skep.") || name.starts_with("skep.stack.");
-    if (is_kept && (bytes += name.size() + value.size()) <= kVolumeLabelsBytesMax)
-      copy.volume_labels[name] = value;
-  }
 }
 
 // A node ignores a mount's options if it has a volume of that name, which then isn't the share.
@@ -263,7 +246,8 @@ class BackupRun {
       return {};
     }
     SKEP_TRY(check_is_share(item, found));
-    note_settings(found, reading.copy);
+    note_settings(found.driver, found.labels, reading.copy);
+    reading.copy.is_file = found.type == CaptureNote::Type::file;
     reading.bytes = found.bytes;
     reading.copy.lacked_room = item.method != Method::live && !found.is_staged;
     reading.is_ready = true;

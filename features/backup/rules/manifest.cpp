@@ -111,9 +111,43 @@ Status validate(const Manifest& manifest) {
            model::is_alphanumeric(one.copy.snapshot) && one.copy.file.starts_with('/') &&
            (one.item.kind == Item::Kind::local) == static_cast<bool>(one.item.node);
   };
-  if (manifest.version == kManifestVersion && std::ranges::all_of(manifest.entries, is_whole))
+  if (manifest.version >= kFirstManifestVersion && std::ranges::all_of(manifest.entries, is_whole))
     return {};
   return fail(ErrorKind::invalid, "its manifest is damaged");
+}
+
+void complete_first_manifest(Manifest& manifest, const store::View& saved) {
+  if (manifest.version != kFirstManifestVersion) return;
+  std::multimap<std::string, Item> known;
+  for (const Holding& one : holdings(saved)) known.emplace(one.item.name, one.item);
+  for (Entry& entry : manifest.entries) {
+    Item& item = entry.item;
+    const auto [first, end] = known.equal_range(item.name);
+    // That version took every volume with a device for a share. Such an entry has only a host name.
+    const auto same = std::find_if(first, end, [&](const auto& one) {
+      const Item& other = one.second;
+      return other.kind != Item::Kind::local ||
+             (item.node ? other.node == item.node : other.hostname == item.hostname);
+    });
+    if (same == end) continue;
+    Item whole = same->second;
+    whole.method = item.method;
+    whole.labels.merge(item.labels);
+    item = std::move(whole);
+  }
+}
+
+void note_settings(model::VolumeDriverConfig driver, const model::Labels& labels, Copy& copy) {
+  constexpr size_t kVolumeLabelsBytesMax = 16 << 10;
+  copy.size_option = model::label_value(driver.options, "size").substr(0, 32);
+  driver.options.erase("size");
+  copy.has_settings = !model::is_plain_volume(driver);
+  size_t bytes = 0;
+  for (const auto& [name, value] : labels) {
+    const bool is_kept = !name.starts_with("skep.") || name.starts_with("skep.stack.");
+    if (is_kept && (bytes += name.size() + value.size()) <= kVolumeLabelsBytesMax)
+      copy.volume_labels[name] = value;
+  }
 }
 
 }  // namespace skep::backup

@@ -40,6 +40,7 @@ struct Failure {
 };
 
 inline constexpr uint64_t kManifestVersion = 2;
+inline constexpr uint64_t kFirstManifestVersion = 1;  // is read, but no longer written
 
 struct Manifest {
   uint64_t version = 0;
@@ -76,6 +77,14 @@ Manifest make_manifest(const SavePlan& plan, const Outcomes& outcomes, const Man
 // Checks a manifest that was read from a repository. Errors: precondition if a newer skep has
 // written it; invalid if it is damaged.
 Status validate(const Manifest& manifest);
+
+// Gives the entries of a manifest of the first version what the backup's state, `saved`, knows of
+// their mounts and replicas. A later version has that already.
+void complete_first_manifest(Manifest& manifest, const store::View& saved);
+
+// Takes what a restore needs of a node's word about a volume. skep's own labels are left out,
+// except those that describe a stack's folder: the others would be a worker's say in later backups.
+void note_settings(model::VolumeDriverConfig driver, const model::Labels& labels, Copy& copy);
 
 // Tells the user that no label covers `name`, and what to do.
 std::string uncovered_text(const std::string& name);

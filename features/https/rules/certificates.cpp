@@ -107,6 +107,9 @@ Status set_up(store::Draft& draft, const model::HttpsChange& change) {
     const std::string relay_key = std::exchange(cluster.https_keys, change.keys).relay_key;
     cluster.https_keys.relay_key = relay_key;
   }
+  // The keys of a cluster from before 1.0.0 lack this one.
+  if (cluster.https_keys.dns_account_key_pem.empty())
+    cluster.https_keys.dns_account_key_pem = change.keys.dns_account_key_pem;
   draft.put(std::move(cluster));
   return {};
 }
@@ -119,6 +122,7 @@ Status rotate_keys(store::Draft& draft, model::HttpsKeys keys) {
   if (!cluster.https.directory.empty())
     keys.retired_keys.insert(keys.retired_keys.end(),
                              {old.account_key_pem, old.dns_account_key_pem});
+  std::erase(keys.retired_keys, "");
   cluster.https_keys = std::move(keys);
   draft.put(std::move(cluster));
   std::vector<Certificate> own;

@@ -1,0 +1,109 @@
+// Derives the records of volumes from the claims and the tasks, in one pass over both.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/store/early_volumes.hpp"
+
+#include <algorithm>
+
+#include "core/model/codec/early.hpp"
+#include "core/rules/features.hpp"
+#include "core/rules/mounts.hpp"
+#include "core/store/volume_records.hpp"
+
+namespace skep::store {
+namespace {
+
+using model::VolumeRecord;
+
+// Each has one mount.
+std::vector<VolumeRecord> records_of_task(const View& view, const model::Task& task) {
+  const Row<model::ServiceSpec> spec = view.spec_of(task);
+  const bool has_started = task.status.container.has_value();
+  if (!spec || !task.node || (task.ended() && !has_started)) return {};
+  std::vector<VolumeRecord> records = volumes_of(view, task, *spec);
+  std::erase_if(records, [&](const VolumeRecord& one) {
+    return model::is_named_by_task(one.mounts.front().source, task, *spec);
+  });
+  for (VolumeRecord& one : records) {
+    model::ServiceMount& mount = one.mounts.front();
+    // The volume of an ended task may have been removed since.
+    if (has_started && !task.ended()) one.state = VolumeRecord::State::confirmed;
+    one.reported_shared = std::ranges::count(task.status.nonlocal_volumes, one.name) > 0;
+    if (!mount.source.empty() && model::mount_text(mount.source, task, *spec, nullptr).empty())
+      mount.used_at = task.status.applied_at;
+  }
+  return records;
+}
+
+// The service's present spec says how the volume is mounted, unless it no longer names it.
+VolumeRecord record_of_claim(const View& view, const model::VolumeClaim& claim) {
+  const bool is_bind = model::names_a_bind(claim.volume);
+  VolumeRecord record{.name = is_bind ? model::clean_path(claim.volume) : claim.volume,
+                      .node = claim.node,
+                      .hostname = claim.hostname,
+                      .mounts = {{claim.service, claim.slot, "", claim.volume}}};
+  if (const Row<model::Service> service = view.service_by_name(claim.service)) {
+    model::Task task{.service = service->id,
+                     .service_name = service->name,
+                     .slot = claim.slot,
+                     .node = claim.node};
+    if (claim.volume.starts_with(model::anonymous_volume_prefix(task)))
+      task.status.anonymous_volumes = {claim.volume};
+    const std::vector<VolumeRecord> declared = volumes_of(view, task, *view.spec_of(*service));
+    const auto same = std::ranges::find(declared, record.name, &VolumeRecord::name);
+    if (same != declared.end()) record = *same;
+  }
+  if (record.hostname.empty()) record.hostname = claim.hostname;
+  record.state = VolumeRecord::State::confirmed;
+  return record;
+}
+
+// Stores `found`, or adds its mount to the record that exists. Returns whether it was committed before.
+bool add_early_record(Draft& draft, VolumeRecord found) {
+  const model::ServiceMount mount = found.mounts.front();
+  // Of a removed node's records, only those are kept about which a person must decide.
+  if (!draft.node(found.node) && !model::guards_data(mount.labels)) return true;
+  found.id = model::record_id(found.node, found.name);
+  const Row<VolumeRecord> stored = draft.get(found.id);
+  VolumeRecord record = stored ? *stored : found;
+  record.state = std::max(record.state, found.state);
+  if (std::ranges::count(record.mounts, mount.service, &model::ServiceMount::service) == 0)
+    record.mounts.push_back(mount);
+  const bool is_committed = stored && *stored == record && stored->meta.version != 0;
+  draft.put(std::move(record));
+  return is_committed;
+}
+
+}  // namespace
+
+bool is_early(const View& view) {
+  return view.cluster() && view.cluster()->feature_level == codec::kEarlyLevel;
+}
+
+void complete_early_rows(Draft& draft) {
+  // The first mount of a service counts, so the tasks that have ended come last.
+  std::vector<VolumeRecord> found, of_ended;
+  draft.each<model::Task>([&](const Row<model::Task>& task) {
+    std::ranges::move(records_of_task(draft, *task),
+                      std::back_inserter(task->ended() ? of_ended : found));
+  });
+  draft.each<model::VolumeClaim>([&](const Row<model::VolumeClaim>& claim) {
+    if (claim->node) found.push_back(record_of_claim(draft, *claim));
+  });
+  std::ranges::move(of_ended, std::back_inserter(found));
+  bool is_complete = true;
+  for (VolumeRecord& one : found) is_complete &= add_early_record(draft, std::move(one));
+  if (!is_complete) return;
+  model::Cluster cluster = *draft.cluster();
+  cluster.feature_level = model::FeatureLevel::base;
+  draft.put(std::move(cluster));
+}
+
+void complete_early_rows(Store& store) {
+  while (is_early(store)) {
+    Draft draft(store);
+    complete_early_rows(draft);
+    store.apply(store.applied_index() + 1, draft.transaction(store.last_time()));
+  }
+}
+
+}  // namespace skep::store
