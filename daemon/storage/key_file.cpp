@@ -8,10 +8,12 @@
 #include <openssl/crypto.h>
 
 #include "core/base/base64.hpp"
+#include "core/base/text.hpp"
 
 namespace skep::storage {
 namespace {
 
+constexpr std::string_view kKeyFamily = "skep raft key ";
 constexpr std::string_view kPlain = "skep raft key 1 plain\n";
 constexpr std::string_view kSealed = "skep raft key 1 sealed\n";
 constexpr std::string_view kUnlockPrefix = "SWMKEY-1-";
@@ -40,6 +42,19 @@ std::optional<std::string> from_exact_base64(std::string_view text) {
 tl::unexpected<Error> damaged_keys(const std::string& path) {
   return fail(ErrorKind::internal,
               path + " is damaged; without its keys the raft log can't be read");
+}
+
+// A later format's file must not be called damaged, because the way out of that loses changes.
+tl::unexpected<Error> unknown_head(const std::string& path, std::string_view head) {
+  const std::vector<std::string> words = model::split(head, ' ');
+  const auto format = head.starts_with(kKeyFamily) && words.size() > 3
+                          ? model::parse_number<uint32_t>(words[3])
+                          : std::nullopt;
+  if (format.value_or(0) <= 1) return damaged_keys(path);
+  return fail(ErrorKind::unimplemented,
+              fmt::format("{}: the file has format {}, but this skep reads only format 1; run the "
+                          "version that wrote it",
+                          path, *format));
 }
 
 Result<std::string> read_keys(FileSystem& files, const std::string& path) {
@@ -126,7 +141,7 @@ Result<KeyFile> KeyFile::decode(FileSystem& files, const std::string& path,
                                 std::string_view content) {
   const size_t end = content.find('\n');
   const std::string_view head = content.substr(0, end == std::string::npos ? 0 : end + 1);
-  if (head != kPlain && head != kSealed) return damaged_keys(path);
+  if (head != kPlain && head != kSealed) return unknown_head(path, head);
   std::string_view encoded = content.substr(head.size());
   if (encoded.empty() || encoded.back() != '\n') return damaged_keys(path);
   encoded.remove_suffix(1);

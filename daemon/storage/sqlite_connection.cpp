@@ -126,7 +126,7 @@ Result<bool> Connection::needs_schema(uint64_t format) {
   if (is_empty || row.number(1) == format) return is_empty;
   return fail(ErrorKind::unimplemented,
               fmt::format("the file has format {}, but this skep reads only format {}; run the "
-                          "version that wrote it, or start with an empty data folder",
+                          "version that wrote it",
                           row.number(1), format));
 }
 
