@@ -126,6 +126,8 @@ endforeach()
 # Fails if a generated page of the manual is stale.
 add_test(NAME reference
   COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_SOURCE_DIR}/tools/docs/reference.py $<TARGET_FILE_DIR:skep> --check)
-# Fails if a name or number that 1.x promises is gone.
+# Fails if a name that the manual has promised is gone.
 add_test(NAME promised_names COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/unit/compatibility/names.py)
-set_tests_properties(tidy reference promised_names PROPERTIES LABELS tidy)
+# Fails if a stored format has changed without a new number and a new sample.
+add_test(NAME stored_formats COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/samples/formats.py)
+set_tests_properties(tidy reference promised_names stored_formats PROPERTIES LABELS tidy)

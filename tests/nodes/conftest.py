@@ -18,7 +18,7 @@ import shutil
 
 import pytest
 
-pytest.register_assert_rewrite("backups", "chaos", "drivers", "encrypted", "harness", "machines", "projects", "standbys", "traffic", "volume_files")
+pytest.register_assert_rewrite("backups", "chaos", "drivers", "encrypted", "harness", "machines", "projects", "promises", "samples", "standbys", "traffic", "volume_files")
 import machines
 from harness import DOCKER, MISSING, Cluster, log_tails, missing
 from traffic import Load

@@ -65,6 +65,7 @@ $run_packages
 tests on real nodes: python3-pytest python3-selenium jq tmux $bpftool_package gcc
 the CSI plugin of the tests: python3-grpcio python3-protobuf e2fsprogs
 backups as stock tar reads and writes them: zstd
+the samples of stored data: xz-utils
 skep over ssh, and the libraries of the unpacked sshd: openssh-client libwrap0
 certificates as a client reads them: openssl
 the install script on a machine without curl: wget

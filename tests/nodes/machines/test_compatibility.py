@@ -1,23 +1,18 @@
-"""What 1.x promises: the routes of /skep/v1, the data of earlier releases, and peers that know more fields.
+"""The stable routes of /skep/v1, and peers that know more fields.
 
-Never adapt these tests to a change of skep: they stand for users' scripts and disks. See docs/reference/compatibility.md.
-SKEP_EARLIER names the `skep` program of an earlier release, which then writes the data that this build must read. Without it, this
-build writes the data itself. No recording is kept in the repository, because a data folder holds private keys.
+These tests stand for users' scripts, so a change of them needs an upgrade step in the changelog. See docs/reference/compatibility.md.
 
 SPDX-License-Identifier: Apache-2.0
 """
 import contextlib
-import json
-import os
 import pathlib
-import shutil
-import sys
 
 import pytest
 
 import fake_worker
 from acme import self_signed
-from harness import BUSYBOX, SKEP, Cluster, eventually, run
+from harness import BUSYBOX, eventually, run
+from promises import check
 
 STACK = f"""
 services:
@@ -37,24 +32,6 @@ services:
 volumes: {{data: {{}}}}
 configs: {{motd: {{content: hello}}}}
 """
-# The parts of the API's answers that a recording keeps. A container's Config needs its image, which is in containerd.
-RECORDED = {"/swarm": "ID Spec", "/services/app_db": "ID Spec PreviousSpec Endpoint", "/services/app_job": "ID Spec",
-            "/networks/app_default": "Id IPAM Labels", "/secrets/word": "ID Spec", "/skep/v1/https": "Settings"}
-RECORDED_OF_NODE = {"/containers/alone/json": "Id Created HostConfig", "/networks/own": "Id IPAM", "/volumes/app_data": "Labels"}
-
-
-def check(found, promised, path=""):
-    """`found` must have all that `promised` has, and may have more fields. A type stands for any value of it."""
-    if isinstance(promised, dict):
-        for key, inner in promised.items():
-            assert key in found, f"{path}.{key} is gone"
-            check(found[key], inner, f"{path}.{key}")
-    elif isinstance(promised, list):
-        assert len(found) == len(promised), path
-        for one, inner in zip(found, promised):
-            check(one, inner, f"{path}[]")
-    else:
-        assert promised in (found, type(found)), path
 
 
 def deploy(node, version, query="", **fields):
@@ -104,27 +81,6 @@ def test_the_routes_for_https_keep_their_fields(node, tmp_path):
 
 
 @pytest.mark.endurance
-def test_a_copied_data_folder_and_a_snapshot_are_read(new_cluster, tmp_path):
-    recording = tmp_path / "recording.tar"
-    earlier = {"SKEP": os.environ.get("SKEP_EARLIER", SKEP), "PYTHONPATH": os.pathsep.join(sys.path)}
-    run(sys.executable, "-B", __file__, recording, env=os.environ | earlier)
-    old, new = new_cluster(2, "--no-cluster")
-    old.playground("crash")
-    shutil.rmtree(old.folder / "data")
-    run("tar", "-xf", recording, "-C", old.folder)
-    old.playground("start")
-    answers = json.loads((old.folder / "answers.json").read_text())
-    for path in answers:
-        check(eventually(lambda: old.get(path)), answers[path], path)
-    eventually(lambda: old.exec("app_db.1", "cat /data/file /motd /run/secrets/word"), "rows\nhellosesame")
-    old.playground("crash")
-
-    new.skep(f"snapshot restore --advertise-addr {new.address} --passphrase-file -", old.folder / "snapshot", input="a passphrase")
-    for path in RECORDED.keys() & answers.keys():
-        check(new.get(path), answers[path], path)
-
-
-@pytest.mark.endurance
 def test_a_manager_serves_a_worker_whose_every_message_has_unknown_fields(new_cluster, monkeypatch):
     manager, worker = new_cluster(2)
     encode = fake_worker.encode
@@ -133,26 +89,3 @@ def test_a_manager_serves_a_worker_whose_every_message_has_unknown_fields(new_cl
         newer.body = b'{"Name": "newer"}'
         eventually(lambda: manager.skep(f"--node {worker} info -f", "{{.Name}}"), "newer")
         assert manager.state_of(worker) == "ready"
-
-
-def record(node, target):
-    node.skep("swarm init --snapshot-interval 10 --advertise-addr", node.address)
-    node.skep("secret create word -", input="sesame")
-    node.post("/skep/v1/https/settings", {"PrivateDomains": ["test"]})
-    assert deploy(node, 1, ResolveImage="never")[0] == 200
-    node.skep("service update --no-resolve-image --secret-add word app_db")
-    node.exec("app_db.1", "echo rows > /data/file")
-    node.docker("network create own")
-    node.docker("run --name alone --network own --restart on-failure:3 -m 32m", BUSYBOX, "true")
-    node.skep("snapshot save --passphrase-file -", node.folder / "snapshot", input="a passphrase")
-    answers = {path: {key: node.get(path)[key] for key in keys.split()} for path, keys in (RECORDED | RECORDED_OF_NODE).items()}
-    (node.folder / "answers.json").write_text(json.dumps(answers, indent=1))
-    node.stop_skepd()
-    run("tar", "-cSf", target, "-C", node.folder, "--exclude=raft.ballast", "data", "snapshot", "answers.json")
-
-
-if __name__ == "__main__":
-    try:
-        record(Cluster(1, "--no-cluster")[1], sys.argv[1])
-    finally:
-        Cluster.remove()

@@ -1,8 +1,8 @@
-"""names.py [--add]: fails if a name or number of names.txt is gone, because all of 1.x promises to keep them.
+"""names.py [--add]: fails if a name of names.txt is gone, because users' scripts and files may have it.
 
 New names pass. Run it with --add for each release, which adds them to the list and removes nothing.
 What users type is read from the generated pages of the manual, which the test `reference` compares with the programs.
-What nodes store and send is read from the source code. See docs/reference/compatibility.md.
+See docs/reference/compatibility.md.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -18,10 +18,6 @@ LOCK = pathlib.Path(__file__).with_suffix(".txt")
 
 def read(*patterns):
     return "".join(path.read_text() for pattern in patterns for path in sorted(ROOT.glob(pattern)))
-
-
-def code(*patterns):
-    return re.sub(r"//.*", "", read(*patterns))
 
 
 def sections(pages):
@@ -66,27 +62,6 @@ def metrics():
         yield f"metric {name}", re.findall(r"^\w+|\w+(?=`)", rest)
 
 
-def protobuf():
-    text = code("core/**/*.proto", "daemon/**/*.proto")
-    for name, body in re.findall(r"^(?:message|enum) (\w+) \{((?:[^{}]|\{[^{}]*\})*)\}", text, re.M):
-        fields = re.findall(r"([\w. ]+)= (\d+)", body)
-        yield f"protobuf {name}", [f"{number}={','.join(field.split())}" for field, number in fields]
-
-
-def structs_and_enums():
-    """Some structs are stored or sent as JSON under their members' names, and enums as their numbers."""
-    text = code("daemon/agent/**/*.cpp", "daemon/api/status/*.cpp", "daemon/dns/*.cpp")
-    for name, members in re.findall(r"^(?:SKEP_STORED_FIELDS|NLOHMANN_DEFINE_TYPE\w+)\((\w+),([^)]*)", text, re.M):
-        yield f"json {name}", re.findall(r"[\w.]+", members)
-    text = code("core/model/*.hpp", "daemon/agent/agent_db.hpp", "daemon/agent/standalone/standalone_spec.hpp")
-    outer = ""
-    for struct, indent, name, body in re.findall(r"^struct (\w+)|^( *)enum class (\w+) : \w+ \{([^}]*)", text, re.M):
-        outer, number = struct or outer, -1
-        for value, given in re.findall(r"(\w+)(?: = (\d+))?", body):
-            number = int(given or number + 1)
-            yield f"enum {outer}.{name}" if indent else f"enum {name}", [f"{number}={value}"]
-
-
 def collect(*sources):
     words = collections.defaultdict(list)
     for source in sources:
@@ -97,14 +72,15 @@ def collect(*sources):
 
 def main():
     locked = [(subject, words.split()) for subject, words in re.findall(r"(.*?):(.*)", LOCK.read_text())]
-    present = collect(commands(), settings(), compose_keys(), metrics(), protobuf(), structs_and_enums())
+    present = collect(commands(), settings(), compose_keys(), metrics())
     if sys.argv[1:] == ["--add"]:
         both = collect(locked, present.items())
         LOCK.write_text("".join(" ".join([f"{subject}:", *both[subject]]) + "\n" for subject in sorted(both)))
     gone = []
     for subject, words in locked:
         gone += [f"{subject}: {word}" for word in words if word not in present[subject]] if subject in present else [subject]
-    return "\n".join(f"{name} is gone or has changed, but 1.x must keep it" for name in gone) or 0
+    return "\n".join(f"{name} is gone; if users gain by that, give CHANGELOG.md the upgrade step, and drop it from {LOCK.name}"
+                     for name in gone) or 0
 
 
 if __name__ == "__main__":
