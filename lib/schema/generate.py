@@ -127,6 +127,11 @@ class {name}Operations : public BaseDriver {{
 
 }}  // namespace skep::sdk
 """
+HANDLE_CHECK = "  virtual void check_handle(const std::string& volume, const json& handle) const = 0;\n"
+
+
+def has_volume_handle(operation) -> bool:
+    return {"volume", "handle"} <= {field.name for field in operation.parts["request"].fields}
 
 
 class DriverSide(cpp.Side):
@@ -192,8 +197,9 @@ class DriverSide(cpp.Side):
         return f"{text}    {result}{call};\n{self.write_fields(reply.fields, 'reply_', '    ')}    return out;\n"
 
     def wrapper(self, operation):
+        check = '    if (in.has("handle")) check_handle(in.id("volume"), in.any("handle"));\n' * has_volume_handle(operation)
         return (f"  json call_{operation.name}(const json& document) {{\n    require_configured();\n"
-                f"    const Fields in(document);\n{self.wrapper_body(operation)}  }}\n")
+                f"    const Fields in(document);\n{check}{self.wrapper_body(operation)}  }}\n")
 
     def slot(self, operation):
         form = "if_overridden<&D::{0}, &Me::{0}, &Me::call_{0}>()" if operation.optional else "op<&Me::call_{0}>"
@@ -214,7 +220,7 @@ class DriverSide(cpp.Side):
             slots="".join(map(self.slot, operations)),
             hooks="".join(self.hook(one, one in handwritten) for one in operations),
             codecs=textwrap.indent("".join(codecs), "  "),
-            wrappers="".join(map(self.wrapper, operations)))
+            wrappers=HANDLE_CHECK * any(map(has_volume_handle, operations)) + "".join(map(self.wrapper, operations)))
 
 
 def operations_headers(interfaces):

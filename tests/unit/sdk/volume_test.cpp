@@ -96,6 +96,17 @@ TEST_CASE("a restored volume gets the host's holders, and a missing one is not f
   CHECK(host.remove("gone").status == SKEP_OK);
 }
 
+TEST_CASE("no operation gets the handle of a later version of its driver") {
+  Volumes host;
+  host.make("v");
+  json request = {{"volume", "v"}, {"handle", {{"version", 2}}}};
+  CHECK(host.volume(&skep_volume_1::remove, request).status == SKEP_E_PRECONDITION);
+  request.update({{"holder", "task-a"}, {"holders", json::array()}});
+  CHECK(host.volume(&skep_volume_1::publish, request).status == SKEP_E_PRECONDITION);
+  request["handle"]["version"] = 1;
+  CHECK(host.volume(&skep_volume_1::publish, request).status == SKEP_OK);
+}
+
 TEST_CASE("a publish that fails leaves no holder behind") {
   Volumes host;
   CHECK(host.publish("task-a").status == SKEP_E_NOTFOUND);

@@ -118,7 +118,7 @@ class VolumeDriver : public VolumeOperations {
   // exists.
   virtual void restore(const RestoreVolume& request) { (void)get(request.volume); }
   // The highest "version" that this driver writes into a handle. A handle with a higher one is from a
-  // later version of the driver, and is refused before restore() sees it.
+  // later version of the driver, and is refused before restore() or any operation sees it.
   virtual int64_t newest_handle_version() const { return 1; }
 
  protected:
@@ -139,13 +139,17 @@ class VolumeDriver : public VolumeOperations {
     }
   }
 
-  void restore_object(const Fields& object) override {
-    const RestoreVolume request = {object.id("id"), object.any("handle"), object.ids("holders")};
-    const json version = request.handle.is_object() ? request.handle.value("version", json()) : json();
+  void check_handle(const std::string& volume, const json& handle) const final {
+    const json version = handle.is_object() ? handle.value("version", json()) : json();
     if (version.is_number() && version > newest_handle_version()) {
-      throw Failure(SKEP_E_PRECONDITION, "volume " + request.volume + " has a handle of version " + version.dump() +
+      throw Failure(SKEP_E_PRECONDITION, "volume " + volume + " has a handle of version " + version.dump() +
                                              ", which is above this driver's newest_handle_version()");
     }
+  }
+
+  void restore_object(const Fields& object) override {
+    const RestoreVolume request = {object.id("id"), object.any("handle"), object.ids("holders")};
+    check_handle(request.volume, request.handle);
     restore(request);
     set_holders(request.volume, request.holders);
   }
