@@ -7,7 +7,7 @@ cmake_minimum_required(VERSION 3.25)
 # The clang versions in Debian 12 and 13, or that of macOS.
 find_program(CMAKE_C_COMPILER NAMES clang-16 clang-19 clang REQUIRED)
 find_program(CMAKE_CXX_COMPILER NAMES clang++-16 clang++-19 clang++ REQUIRED)
-project(skep VERSION 1.0.0 LANGUAGES C CXX)
+project(skep VERSION 1.1.0 LANGUAGES C CXX)
 set(SKEP_VERSION ${PROJECT_VERSION})  # a release candidate appends -rc1
 
 set(CMAKE_CXX_STANDARD 20)

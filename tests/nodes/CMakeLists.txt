@@ -44,7 +44,7 @@ endforeach()
 
 # The longest start first, so that none runs alone in the end.
 set_tests_properties(walkthrough_docker nodes_ci nodes_daily_commands nodes_https nodes_https_rules nodes_laptop nodes_notify
-  nodes_stack_keys nodes_standby PROPERTIES COST 70)
+  nodes_samples nodes_stack_keys nodes_standby PROPERTIES COST 70)
 
 # Whole nodes in a guest kernel. The slow clock lengthens every deadline alike: the test's, the playground's and skepd's.
 set(guest 2300 --slow 5 --mem 3072 bash)
@@ -83,7 +83,7 @@ add_test(NAME feature_table COMMAND /usr/bin/python3 -B ${here}/feature_table.py
 
 # The skepd that release_upgrade upgrades to: the same libraries, with an invented feature level.
 add_executable(skepd-next ${CMAKE_SOURCE_DIR}/daemon/main.cpp ${CMAKE_SOURCE_DIR}/tests/support/fakes/next_level.cpp)
-target_compile_definitions(skepd-next PRIVATE SKEP_VERSION="1.1.0")
+target_compile_definitions(skepd-next PRIVATE SKEP_VERSION="1.2.0")
 get_target_property(libraries skepd LINK_LIBRARIES)
 target_link_libraries(skepd-next PRIVATE ${libraries})
 set(SKEP_HEADERS daemon)
