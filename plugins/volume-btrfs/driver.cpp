@@ -96,7 +96,7 @@ class BtrfsVolumes final : public sdk::VolumeDriver {
     } else if (os::read_or_empty(volume / "from") != from) {
       throw Failure(SKEP_E_EXISTS, "volume " + request.volume + " exists with other options");
     }
-    commit(volume);
+    commit_rename(volume);
     return {.handle = handle()};
   }
 
@@ -105,7 +105,7 @@ class BtrfsVolumes final : public sdk::VolumeDriver {
       const fs::path volume = volume_at(request.volume);
       const Scratch removed(*this);
       fs::rename(volume, removed.path);
-      commit(pool_->folder());
+      commit_rename(removed.path);
     }
     const std::unique_lock no_creation(creating_);
     pool_->delete_if_empty();
@@ -201,7 +201,7 @@ class BtrfsVolumes final : public sdk::VolumeDriver {
     delete_subvolume(draft);
     snapshot_subvolume(scratch.path, draft, Access::read_only);
     fs::rename(draft, snapshot);
-    commit(snapshot);
+    commit_rename(snapshot);
   }
 
   void revert(const sdk::SnapshotVolume& request) override {
@@ -211,7 +211,7 @@ class BtrfsVolumes final : public sdk::VolumeDriver {
     snapshot_subvolume(snapshot, other.path, Access::writable);
     check(renameat2(AT_FDCWD, other.path.c_str(), AT_FDCWD, data.c_str(), RENAME_EXCHANGE) == 0,
           "replace", data);
-    commit(data);
+    commit_rename(data);
   }
 
  private:

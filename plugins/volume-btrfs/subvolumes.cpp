@@ -7,6 +7,7 @@
 #include <linux/btrfs.h>
 #include <linux/btrfs_tree.h>
 #include <sys/ioctl.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cstring>
@@ -94,13 +95,11 @@ bool has_nested_subvolume(const fs::path& path) {
   return first_child(path, info_of(path).treeid).has_value();
 }
 
-// syncfs() would also write the files of all other volumes.
-void commit(const fs::path& folder) {
-  const Descriptor any = open_folder(folder);
-  uint64_t transaction = 0;
-  check(ioctl(any.get(), BTRFS_IOC_START_SYNC, &transaction) == 0 &&
-            ioctl(any.get(), BTRFS_IOC_WAIT_SYNC, &transaction) == 0,
-        "sync", folder);
+// After a subvolume's rename, an fsync of its folder commits btrfs's whole transaction, in the
+// calling thread. BTRFS_IOC_START_SYNC leaves that to a kernel thread, which misses the request if it
+// is busy, and then sleeps for 30 s. syncfs() would also write the files of all other volumes.
+void commit_rename(const fs::path& path) {
+  check(fsync(open_folder(path.parent_path()).get()) == 0, "sync", path);
 }
 
 void free_deleted(const fs::path& folder) {

@@ -29,8 +29,8 @@ void snapshot_subvolume(const fs::path& from, const fs::path& to, Access access)
 void delete_subvolume(const fs::path& path);
 // A snapshot has an empty folder in place of each nested subvolume.
 bool has_nested_subvolume(const fs::path& path);
-// Waits until all renames and deletions in the file system of `folder` are on the disk.
-void commit(const fs::path& folder);
+// Waits until the rename of a subvolume to `path` is on the disk, with all changes of names before it.
+void commit_rename(const fs::path& path);
 // Begins to free the space of deleted subvolumes, which btrfs would otherwise put off for half a minute.
 void free_deleted(const fs::path& folder);
 
