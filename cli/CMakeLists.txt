@@ -34,7 +34,8 @@ skep_library(skep_cli_commands
     commands/ui.cpp
     commands/stats.cpp commands/status.cpp
     commands/system.cpp commands/task_rows.cpp commands/users.cpp commands/stored_images.cpp commands/volumes.cpp
-    client/volume_data.cpp commands/volume_copies.cpp output/new_file.cpp output/converge.cpp output/job_runs.cpp output/signals.cpp output/terminal.cpp
+    client/volume_data.cpp client/volume_operations.cpp output/copy_bar.cpp
+    commands/volume_copies.cpp output/new_file.cpp output/converge.cpp output/job_runs.cpp output/signals.cpp output/terminal.cpp
   LINK skep_model skep_engine_client skep_cli_text skep_cli_grammar skep_plugin_note skep_no_cli_features skep_no_linux_tools
   PRIVATE_LINK nlohmann_json::nlohmann_json LibArchive::LibArchive OpenSSL::Crypto)
 target_compile_definitions(skep_cli_commands PUBLIC SKEP_VERSION="${SKEP_VERSION}")

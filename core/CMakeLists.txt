@@ -24,7 +24,7 @@ endif()
 add_subdirectory(model/codec)
 add_subdirectory(raft)
 set(SKEP_HEADERS store)
-foreach(module store allocator orchestrator scheduler dispatcher identity update endpoints probes health images status)
+foreach(module store data allocator orchestrator scheduler dispatcher identity update endpoints probes health images status)
   add_subdirectory(${module})
 endforeach()
 
@@ -37,6 +37,7 @@ skep_library(skep_planner
     planner/feature_level.cpp planner/log_nodes.cpp planner/node_keys.cpp planner/placement.cpp planner/planner.cpp
     planner/restarts.cpp
     planner/groups.cpp planner/root_rotation.cpp planner/schedules.cpp planner/services.cpp planner/updates.cpp
-    planner/volumes/attachments.cpp planner/volumes/claims.cpp planner/volumes/leases.cpp planner/volumes/records.cpp
+    planner/volumes/attachments.cpp planner/volumes/claims.cpp planner/volumes/operations.cpp planner/volumes/records.cpp
+    data/actions.cpp data/holds.cpp data/moves.cpp data/operations.cpp
   LINK skep_update skep_identity skep_orchestrator skep_scheduler skep_dispatcher skep_store_codec
-       skep_allocator skep_store skep_model)
+       skep_allocator skep_data skep_store skep_model)

@@ -49,6 +49,9 @@ LAYERS = [
     (r"core/(rules|model/codec)/", rf"core/(?!{LAYER_0})", "the rules and the codec depend only on layer 0"),
     (r"core/(raft|store)/", rf"core/(?!{LAYER_0}|raft/|store/)", "raft and store may depend only on layer 0"),
     (r"core/raft/", r"core/store/", "raft carries bytes; it must not depend on the store"),
+    (r"core/data/(adopt|changes|check|marks|owners|usage|where)\.", rf"core/(?!{LAYER_0}|store/|data/)|core/data/(holds|moves|operations)",
+     "the scheduler uses this part of core/data"),
+    (r"(?!core/data/)", r"core/data/holds\.hpp", "use core/data/operations.hpp"),
     (r"core/(?!planner/)", r"core/planner/", "core modules must not depend on the planner"),
     (r"core/(?!planner/|requests/)", r"core/requests/", "of the core, only the planner may depend on the requests"),
     (r"daemon/", r"(cli|plugins|tests)/", "daemon must not depend on higher layers"),
@@ -111,6 +114,7 @@ DAEMON = r"daemon/|features/\w+/daemon/"
 TOOLBOX_USERS = r"(core|compose|cli|daemon|plugins|features|lib/host|sdk/net)/.*pp$"
 # The C++ of the client, which also runs on macOS. Only the last tier compiles it for that.
 CLIENT = r"cli/(?!playground/|plugin/|linux_tools\.cpp)|features/\w+/cli/|sdk/os/(?!linux/|platform\.)"
+BY_HOST_NAME = "only core/data/adopt.cpp matches data by a host name"
 FORBIDDEN_CODE = [
     (r"\b((signal|pid|mem|event|timer)fd|pipe2|accept4|SOCK_CLOEXEC|O_TMPFILE|TEMP_FAILURE_RETRY|__APPLE__|__linux__)", CLIENT, None,
      "the client uses only calls that Linux and macOS share: see sdk/os/platform.hpp"),
@@ -122,6 +126,15 @@ FORBIDDEN_CODE = [
     # The two exceptions beside text.hpp tell a number that is too large from other text.
     (r"\bfrom_chars\(", TOOLBOX_USERS, r"core/(base/text\.hpp|(rules/generic_resources|templates/functions)\.cpp)",
      "use parse_number() of core/base/text.hpp, or in a driver of sdk/os/text.hpp"),
+    (r"\b(put|erase)_data\(", EVERYWHERE, r"core/data/changes\.cpp|core/store/draft\.|tests/",
+     "only core/data/changes.cpp writes data and claims"),
+    # A node's own name is `description.hostname`. Any other `hostname` is the copy in a row about data.
+    (r"(?<!description)(?<!container)(\.|->)hostname\s+[!=]=|[!=]=\s+[\w.>()-]*(?<!description)(?<!container)(\.|->)hostname\b(?![.(])",
+     r"core/|daemon/|features/\w+/(rules|daemon|job)/", r"core/data/adopt\.cpp", BY_HOST_NAME),
+    (r"\b(nodes_by_name|data_host_tag)\(", r"core/(?!store/|requests/node_claims)|features/|daemon/api/skep/(volume|stack)_",
+     r"core/data/adopt\.cpp", BY_HOST_NAME),
+    (r"[sS]tandby", r"core/(scheduler|planner|orchestrator|update)/", None,
+     "the core knows a standby only as a copy of data: see core/data/where.hpp"),
     (r"\busing namespace\b", HEADERS, None, "`using namespace` in a header"),
     (r"\bstd::w?regex\b|#include <regex>", EVERYWHERE, None, "std::regex: slow, and it overflows the stack"),
     # The SDK's names are part of the contract with authors of drivers.

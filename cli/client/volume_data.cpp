@@ -37,7 +37,7 @@ constexpr std::chrono::minutes kLeaseWaitMax{15};  // allows for a slow shutdown
 // the lease's duration, so the lease survives if a few renewals fail during a leader election.
 constexpr std::chrono::seconds kLeaseRenewal{5};
 
-// Renews the lease that reserves volumes for a backup, restore or move, until `stop` is requested.
+// Renews the lease that reserves volumes for a backup or restore, until `stop` is requested.
 // If a renewal fails or `renewals_left` runs out, the lease expires, and VolumeLease::end() reports
 // the expiry.
 void renew_lease(std::stop_token stop, Connection keeper, std::atomic<int>* renewals_left) {
@@ -67,7 +67,6 @@ Result<VolumeSite> examined(VolumeSite site) {
   site.kind = volume_kind(*volume);
   site.on_many_nodes = (site.kind == shared && !site.node.empty()) ||
                        text_at(*volume, "/ClusterVolume/Spec/AccessMode/Scope") == "multi";
-  site.has_quota = options.contains("size");
   site.settings = compact({{"Driver", driver}, {"DriverOpts", options}, {"Labels", labels}});
   return site;
 }
@@ -252,8 +251,8 @@ Result<std::string> VolumeLease::wait() const {
   return fail(ErrorKind::deadline, "gave up after 15 minutes: " + shown);
 }
 
-Status VolumeLease::end(const std::string& moved_to) const {
-  SKEP_TRY(manager_.del(kLeasesPath + ("/" + id_) + "?moved-to=" + moved_to));
+Status VolumeLease::end() const {
+  SKEP_TRY(manager_.del(kLeasesPath + ("/" + id_)));
   return {};
 }
 
@@ -275,7 +274,15 @@ Result<std::optional<VolumeLease>> lease_for_copy(const Daemon& daemon, VolumeLe
 Status check_restore(const Daemon& daemon, VolumeSite site, std::string query) {
   SKEP_TRY_ASSIGN(const std::optional<VolumeLease> lease,
                   lease_for_copy(daemon, {.purpose = "a restore"}, site, query));
-  SKEP_TRY(site.daemon.post(site.path("check?" + query)));
+  const Result<Json> checked = site.daemon.post(site.path("check?" + query));
+  if (!checked && !lease && !site.node.empty()) {
+    // A node knows only that a volume is held. The managers know for what, and say so to a second taker.
+    const Result<VolumeLease> second = VolumeLease::take(
+        daemon, {.volumes = {site.name}, .node = site.node, .purpose = "a restore"});
+    if (second) SKEP_TRY(second->end());
+    if (!second && second.error().kind == ErrorKind::conflict) return fail(second.error());
+  }
+  SKEP_TRY(checked);
   return lease ? lease->end() : Status();
 }
 

@@ -33,8 +33,7 @@ struct VolumeSite {
   std::string name;
   Kind kind = Kind::missing;
   bool on_many_nodes = false;  // containers of several nodes may use its data at once
-  bool has_quota = false;
-  std::string settings{};  // the JSON that creates such a volume
+  std::string settings{};      // the JSON that creates such a volume
 
   // Returns the API path "/skep/v1/volumes/NAME/ACTION".
   std::string path(const std::string& action) const;
@@ -59,7 +58,7 @@ Result<VolumeSite> find_volume(const Daemon& daemon, const std::optional<std::st
                                const std::string& name, VolumeAccess access = VolumeAccess::read,
                                const std::string& advice = "choose a node with --node");
 
-// Reserves volumes for a backup, restore or move while this object lives: the manager ends the
+// Reserves volumes for a backup or restore while this object lives: the manager ends the
 // reservation (the lease) when this object's connection closes. A background thread keeps renewing
 // the lease. If this process is suspended, the renewals stop and the lease expires.
 class VolumeLease {
@@ -78,10 +77,9 @@ class VolumeLease {
   // and the tasks that must stop for the copy have stopped. Returns the id of the node that has the
   // volumes.
   Result<std::string> wait() const;
-  // Ends the lease, so that the volumes are no longer reserved. After a move, pass the id of the
-  // volumes' new node as `moved_to`; the tasks that were stopped for the move then restart there.
-  // Fails if the lease was already lost, for example because it expired.
-  Status end(const std::string& moved_to = "") const;
+  // Ends the lease, so that the volumes are no longer reserved. Fails if the lease was already lost,
+  // for example because it expired.
+  Status end() const;
   // Calls `write`, which outputs backup data and may block, as on a full pipe. If it blocks for
   // `stall`, this lease on the volumes is no longer renewed, so that they don't stay reserved
   // forever. The default is the time after which the node has aborted a stalled backup.

@@ -279,13 +279,13 @@ class StackClient {
       say(kept.empty() ? "remove " + volume : volume + " stays: " + kept,
           kept.empty() ? stdout : stderr);
       for (const Json& host : array_at(one, "/Leftovers"))
-        say("note: " + text_at(one, "/Name") + " has been on " + text_at(host, "") +
-                "; if a spare or an older copy is left there, it stays",
+        say("note: a copy of " + text_at(one, "/Name") + " stays on " + text_at(host, "") +
+                ", where it couldn't be deleted",
             stderr);
       code = kept.empty() ? code.value_or(0) : 1;
     }
     if (code == 1)
-      say("If a node is down or a container still runs, repeat this command later.", stderr);
+      say("Repeat this command when nothing uses these volumes, and their nodes are up.", stderr);
     return code;
   }
 

@@ -9,6 +9,7 @@
 
 #include "core/base/ids.hpp"
 #include "core/base/schedule.hpp"
+#include "core/model/data_use.hpp"
 
 namespace skep::model {
 
@@ -36,6 +37,7 @@ struct BackupCopy {
   WallTime time{};  // the moment whose data it has
   uint64_t bytes = 0;
   bool lacked_room = false;  // its node had no room for a staging copy, so the pause was long
+  DataId data{};             // of a local volume, which may have moved since
   bool operator==(const BackupCopy&) const = default;
 };
 

@@ -202,29 +202,6 @@ struct VolumeChange {
   bool force = false;        // remove
 };
 
-using VolumeLeaseId = Id<struct VolumeLeaseTag>;
-
-// A volume lease reserves local or cluster volumes for a backup, a restore or a move. If its client
-// dies, the lease expires, and the tasks that it blocked start again automatically.
-struct VolumeLease {
-  VolumeLeaseId id;
-  Meta meta{};
-  std::vector<std::string> volumes{};  // their names
-  NodeId node{};
-  std::string purpose{};  // such as "a backup"
-  bool stops_users = false;
-  bool writes = false;
-  WallTime expires_at{};
-  VolumeId cluster_volume{};  // set by the leader if `volumes` names a cluster volume
-  // A *lasting* lease marks a restore of several volumes as unfinished. It never expires, and has no
-  // node. It only keeps tasks that mount a volume of these names from being placed, so other leases
-  // can be taken beside it. Its `purpose` has the options with which to repeat the restore.
-  bool lasting = false;
-  bool operator==(const VolumeLease&) const = default;
-
-  bool excludes_tasks() const { return stops_users || writes; }
-};
-
 // An operation on a cluster volume: a driver call, or a node's confirmation (volume_steps.hpp).
 enum class VolumeAction : uint32_t {
   // Performed by ClusterVolume::controller, the node that acts for the managers:

@@ -7,13 +7,15 @@
 
 namespace skep::model {
 
-constinit const FeatureLevel kNewestFeatureLevel = FeatureLevel::base;
+constinit const FeatureLevel kNewestFeatureLevel = FeatureLevel::data_ids;
 constinit const std::span<const NewSetting> kNewSettings;
 
 std::string_view first_version(FeatureLevel level) {
   switch (level) {
     case FeatureLevel::base:
       return "1.0";
+    case FeatureLevel::data_ids:
+      return "1.1";
   }
   return "(a newer version than this one)";
 }

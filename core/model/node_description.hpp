@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "core/base/address.hpp"
+#include "core/model/data_use.hpp"
 #include "core/model/feature_level.hpp"
 #include "core/model/mount_spec.hpp"
 #include "core/model/plugins.hpp"
@@ -102,6 +103,8 @@ struct NodeDescription {
   std::string start_error{};  // what will go wrong when skepd next starts; empty: nothing known
   // A balancer has rules in this node's kernel, and doesn't work. They still lead to the tasks of that time.
   bool has_frozen_rules = false;
+  // The last volumes that a person has removed here, oldest first. A name leaves when it is in use again.
+  std::vector<RemovedVolume> removed_volumes{};
   bool operator==(const NodeDescription&) const = default;
 };
 

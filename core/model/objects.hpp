@@ -27,6 +27,7 @@
 #include "core/base/schedule.hpp"
 #include "core/base/time.hpp"
 #include "core/model/backups.hpp"
+#include "core/model/data_use.hpp"
 #include "core/model/feature_level.hpp"
 #include "core/model/https_settings.hpp"
 #include "core/model/label_settings.hpp"
@@ -670,6 +671,10 @@ struct Task {
   bool is_first_failure = false;
   // The driver for the plain volumes that the task creates, if its node can use that one. Empty: local.
   std::string volume_driver{};
+  std::vector<DataUse> data{};  // one for each of its local volumes; set at placement
+  // An operation on its data has stopped the slot's previous task on this node. The node keeps its room for
+  // this task, and takes it even if it is paused or its disk is full.
+  NodeId resumes_on{};
   bool operator==(const Task&) const = default;
 
   // Whether the managers want the task to run, now or later. A wanted task may already have ended.
@@ -679,28 +684,6 @@ struct Task {
 
 // "web.1.TASKID" or "web.NODEID.TASKID": the task's container name, as in Docker.
 std::string task_name(const Task& task);
-
-// --- volumes
-
-using VolumeClaimId = Id<struct VolumeClaimTag>;
-
-// Records on which node a service's replica (slot) last used a local volume. The record is kept
-// after the service is removed, because the volume's data stays on the node too.
-struct VolumeClaim {
-  VolumeClaimId id;  // claim_id() of the service, slot and volume
-  Meta meta;
-  std::string service;  // its name
-  uint64_t slot = 0;
-  std::string volume;
-  NodeId node;           // none: the machine has yet to join
-  std::string hostname;  // of `node`, which may have been removed since
-  // These two are set only if the replica has moved to `node` from another node. `former_hostname`
-  // names the node that it last left. `moved_task` is its first task on `node`, but is unset if the
-  // volume's data was moved along.
-  std::string former_hostname{};
-  TaskId moved_task{};
-  bool operator==(const VolumeClaim&) const = default;
-};
 
 // --- network
 

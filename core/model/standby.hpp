@@ -1,12 +1,11 @@
 // What is stored about the standby copies of a local volume: a row on the managers, and a mark on each
 // node that has the volume or a copy. features/standby/README.md explains how they are used.
 //
-// The core itself knows only this: a node that has a copy of a volume can't use that name for anything
-// else, and no container mounts a copy.
+// The core reads none of this. It knows a copy only as a DataCopy, which no container mounts.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include "core/model/cluster_volume.hpp"
+#include "core/model/operation.hpp"
 
 namespace skep::model {
 
@@ -65,10 +64,13 @@ struct Standby {
   std::vector<StandbyCopy> copies{};
   NodeId move_to{};          // where a user wants the volume; none: it stays
   uint32_t catch_ups = 0;    // copies since it began to move
-  VolumeLeaseId lease{};     // of a running switch
+  OperationId lease{};       // of a running switch
   StandbyFailure failure{};  // of the last job
   uint32_t failures = 0;     // in a row
   bool retired = false;      // no standby is wanted any more; the row goes with the last copy
+  DataId data{};             // that it copies; that row lists the nodes of `copies` too
+  // The ids of `services`. A later service of such a name has no say, unless it mounts the data.
+  std::vector<ServiceId> service_ids{};
   bool operator==(const Standby&) const = default;
 };
 
@@ -98,6 +100,8 @@ struct VolumeMark {
     live,
     sealed,  // its files are those of a snapshot; a writable mount makes it live
     copy,    // only its snapshots count, and it can't be mounted
+    // It is sealed for a switch, and may be the copy by now. Only the managers know, so only a task may mount it.
+    leaving,
   };
   std::string standby{};  // the id of its row; empty: it has none
   uint64_t epoch = 0;     // of the last order that the node has carried out

@@ -39,8 +39,10 @@ constexpr KindRow kConditionKinds[] = {
     {"not_listening", Writer::node, 9},
     {"awaits_listener", Writer::node, kNoError},
     {"edit_refused", Writer::node, kNoError},
+    {"awaits_operation", Writer::leader, 2},
 };
-static_assert(std::size(kConditionKinds) == static_cast<size_t>(ConditionKind::edit_refused) + 1);
+static_assert(std::size(kConditionKinds) ==
+              static_cast<size_t>(ConditionKind::awaits_operation) + 1);
 
 KindRow row_of(ConditionKind kind) {
   const auto index = static_cast<size_t>(kind);

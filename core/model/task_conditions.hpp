@@ -39,6 +39,9 @@ enum class ConditionKind : uint32_t {
   not_listening,          // it listens on none of its published ports
   awaits_listener,        // it is starting, and its node has waited a while for it to listen
   edit_refused,  // a project's folder keeps its files, because they have become the program's
+
+  // The leader writes this too, in place of one of the first five.
+  awaits_operation,  // an operation, such as a move, has one of its volumes
 };
 
 // The kind's name in skep's API, such as "fits_no_node". Empty for a kind of a later version.

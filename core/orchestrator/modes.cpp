@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <unordered_map>
 
+#include "core/data/where.hpp"
 #include "core/orchestrator/restart.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/modes.hpp"
@@ -38,7 +39,7 @@ SlotState state_of(const store::View& view, const model::Service& service,
 }
 
 bool has_claim(const store::View& view, const Task& task) {
-  return std::ranges::any_of(store::slot_volumes(view, task), [&](const auto& volume) {
+  return std::ranges::any_of(data::slot_volumes(view, task), [&](const auto& volume) {
     return view.get(model::claim_id(task, volume)) != nullptr;
   });
 }

@@ -4,12 +4,12 @@
 
 #include <algorithm>
 
+#include "core/data/where.hpp"
 #include "core/model/spec_parts.hpp"
 #include "core/orchestrator/versions.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/project_folders.hpp"
-#include "core/store/volume_records.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::orchestrator {
@@ -53,7 +53,7 @@ bool has_local_data(const store::View& view, const Task& task) {
         model::is_unwritten(status, mount.source))
       return false;
     if (mount.type == model::MountType::bind) return !mount.read_only && !status.binds_files_only;
-    return store::may_be_local(view, mount) && !store::volume_named(view, mount.source);
+    return data::may_be_local(view, mount) && !store::volume_named(view, mount.source);
   };
   return !status.anonymous_volumes.empty() ||
          std::ranges::any_of(view.spec_of(task)->task.container.mounts, is_local);
@@ -88,8 +88,13 @@ bool has_successor(const store::View& view, const Task& task) {
 
 // Whether the slot of `task` needs a new task to follow it. It doesn't if, for example, it has one
 // already or its job is complete. The restart policy isn't considered here.
-bool needs_successor(const store::View& view, const model::Service& service, const Task& task) {
-  if (!is_open(view, service, task.slot) || !model::of_current_run(service, task)) return false;
+bool needs_successor(const store::View& view, const model::Service& service, const Task& task,
+                     RestartCause cause) {
+  const bool keeps_place =
+      cause == RestartCause::suspended && !node_gone(view, task) &&
+      model::node_fit(*view.spec_of(service), *view.node(task.node)) == model::NodeFit::hold;
+  if ((!keeps_place && !is_open(view, service, task.slot)) || !model::of_current_run(service, task))
+    return false;
   const auto done = [&](const store::Row<Task>& other) { return completes_slot(view, *other); };
   if (service.job && std::ranges::any_of(view.tasks_of_slot(task.service, task.slot), done)) {
     return false;
@@ -262,11 +267,19 @@ void restart(store::Draft& draft, const Task& task, RestartCause cause, model::W
   stop(draft, stopping, now);
   const store::Row<Task> old = draft.task(task.id);
   const store::Row<model::Service> service = draft.service(task.service);
-  if (!service || !needs_successor(draft, *service, *old)) return;
+  // An update may have made the successor already.
+  for (const store::Row<Task>& other : draft.tasks_of_slot(task.service, task.slot)) {
+    if (cause != RestartCause::suspended || other->node || !other->wanted()) continue;
+    Task waiting = *other;
+    waiting.resumes_on = task.node;
+    draft.put(std::move(waiting));
+  }
+  if (!service || !needs_successor(draft, *service, *old, cause)) return;
   if (old->status.state < TaskState::starting && awaits_last_report(draft, *old) &&
       !node_gone(draft, *old))
     return;
-  if (cause != RestartCause::displaced && !may_restart(draft, *old, now)) {
+  if (cause != RestartCause::displaced && cause != RestartCause::suspended &&
+      !may_restart(draft, *old, now)) {
     Task last = *old;
     last.gave_up = true;
     draft.put(std::move(last));
@@ -278,6 +291,10 @@ void restart(store::Draft& draft, const Task& task, RestartCause cause, model::W
   // counts as part of that update too.
   next.made_for.rollout = task.made_for.rollout && task.spec_version == next.spec_version &&
                           cause != RestartCause::ended && task.status.state < TaskState::running;
+  if (cause == RestartCause::suspended) {
+    next.resumes_on = task.node;
+    next.generic_resources = task.generic_resources;
+  }
   model::Nanoseconds delay{0};
   if (cause == RestartCause::ended) {
     delay = policy_of(draft, task).delay.value_or(kRestartDelayDefault);

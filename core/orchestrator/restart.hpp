@@ -31,6 +31,7 @@ enum class RestartCause : uint8_t {
   node_gone,
   node_drained,
   displaced,  // the task gets a successor whatever its restart policy says
+  suspended,  // the same, and the successor keeps its place on the node (Task::resumes_on)
 };
 
 // A new task of the current version for a slot, not yet placed.

@@ -180,6 +180,8 @@ class Evictions final : public Module {
     const Task& task = change.row();
     due_.merge(wake(task.service, task.slot));
     if (change.before && change.before->node) return;
+    // A task gets a drained node only while its data is about to move, which may never happen.
+    if (const auto node = view.node(task.node); node && node->is_drained()) due_.insert(task.id);
     if (policy_of_pending_move(view, task) == model::VolumePolicy::move || may_await_volumes(task))
       watch(task);
   }
@@ -214,19 +216,19 @@ class Evictions final : public Module {
     const store::Row<model::Service> user = view.service_by_name(claim.service);
     if (user) due_.merge(wake(user->id, claim.slot));
     if (user && !change.before) check_users_elsewhere(view, *user, claim);
-    // `claim` records which node has a local volume. If that node leaves and a new machine joins
-    // under its host name, node_of() returns the new machine, and tasks there may wait for the
-    // volume's data. If `claim` now names yet another node, recheck all those waiting tasks.
-    // Checking only the claim's own slot isn't enough, because the volume may be shared or the
-    // service renamed.
-    const auto former = change.before ? scheduler::node_of(view, *change.before) : nullptr;
-    if (!former || former->id == change.before->node || former == scheduler::node_of(view, claim))
-      return;
-    view.each_task_of_node(former->id, [&](const store::Row<Task>& task) {
-      if (!scheduler::may_await_volume(*task, claim.volume)) return;
-      due_.insert(task->id);
-      left_behind_.insert(task->id);
-    });
+  }
+
+  // Tasks that were placed for the data, or wait for it on an heir, may now be on the wrong node.
+  void on_data(const store::View& view, const Change<model::Data>& change) override {
+    const auto& [before, after] = change;
+    if (!before || (after && before->node == after->node && before->heir == after->heir)) return;
+    const model::DataId id = before->id;
+    for (const model::NodeId node : {before->node, before->heir}) {
+      if (!node) continue;
+      view.each_task_of_node(node, [&](const store::Row<Task>& task) {
+        if (std::ranges::count(task->data, id, &model::DataUse::id) > 0) due_.insert(task->id);
+      });
+    }
   }
 
   void decide(store::Draft& draft, model::WallTime now, Batch& batch) override {
@@ -246,7 +248,6 @@ class Evictions final : public Module {
       deadlines_.erase(id);
       if (const store::Row<Task> task = draft.task(id)) check(draft, *task, now);
     }
-    left_behind_.clear();
     for (const model::NodeId node : std::exchange(changed_, {})) {
       std::vector<model::TaskId> moved;
       scheduler::enforce(draft, node, now, [&](const Task& task) {
@@ -264,8 +265,9 @@ class Evictions final : public Module {
   void check_users_elsewhere(const store::View& view, const model::Service& user,
                              const model::VolumeClaim& claim) {
     bool was_left = false;
+    const model::NodeId node = data::place_of(view, claim).node;
     view.each_task_of_slot(user.id, claim.slot, [&](const store::Row<Task>& task) {
-      if (task->node == claim.node) return;
+      if (task->node == node) return;
       if (policy_of_pending_move(view, *task)) due_.insert(task->id);
       if (!scheduler::must_return_to_folder(view, *task)) return;
       due_.insert(task->id);
@@ -315,14 +317,15 @@ class Evictions final : public Module {
       draft.put(std::move(last));
     } else if (live && orchestrator::must_leave_node(draft, task)) {
       check_leaving(draft, task, now);
+    } else if (live && task.status.state < TaskState::starting && data::is_outdated(draft, task)) {
+      orchestrator::restart(draft, task, RestartCause::displaced, now, ids_);
     } else if (may_await_volumes(task)) {
       // The task is waiting for a missing volume. Replace the task once the operator either accepts
       // the loss of the data by setting the volume policy `move`, or assigns the task's slot to
       // another node that has a copy.
       const std::optional<scheduler::VolumeNode> volume_node =
           scheduler::volume_node_of(draft, task);
-      const bool has_moved =
-          left_behind_.contains(task.id) || (volume_node && volume_node->node != node);
+      const bool has_moved = volume_node && volume_node->node != node;
       const store::Row<model::Service> service = draft.service(task.service);
       if (!service || (!has_moved &&
                        model::volume_policy(*draft.spec_of(*service)) != model::VolumePolicy::move))
@@ -366,9 +369,7 @@ class Evictions final : public Module {
     const bool run_is_over =
         service && (service->is_dormant() || !model::of_current_run(*service, task));
     // A person has given the slot a copy of its data on another node, which may not take it yet.
-    const auto data = can_run ? scheduler::volume_node_of(draft, task) : std::nullopt;
-    const bool data_has_moved = data && data->claim->node != task.node &&
-                                !data->claim->moved_task && !data->claim->former_hostname.empty();
+    const bool data_has_moved = can_run && data::has_moved_away(draft, task);
     const bool may_stay = !replaced && !data_has_moved && !run_is_over && can_run &&
                           !task.ended() && !node.is_drained() && !task.status.interrupted;
     if (may_stay && node.is_down()) return watch(task);
@@ -414,7 +415,6 @@ class Evictions final : public Module {
 
   model::IdSource& ids_;
   std::set<model::TaskId> due_;
-  std::set<model::TaskId> left_behind_;  // due tasks whose awaited volume has just moved away
   DueSet<model::TaskId> of_changed_services_;
   DueSet<model::NodeId> inherited_;  // nodes not checked since this leader began
   std::set<std::tuple<model::ServiceId, model::Slot, model::TaskId>> watched_;  // by slot

@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <map>
 
+#include "core/data/early.hpp"
 #include "core/planner/module.hpp"
-#include "core/store/early_volumes.hpp"
 
 namespace skep::planner {
 namespace {
@@ -28,8 +28,8 @@ class FeatureLevels final : public Module {
   // spec sets hold_feature_level.
   void decide(store::Draft& draft, model::WallTime, Batch& batch) override {
     // Each step is committed before the next, and so before the level rises further.
-    if (store::is_early(draft) && !std::exchange(batch.unfinished, true))
-      store::complete_early_rows(draft);
+    if (data::is_early(draft) && !std::exchange(batch.unfinished, true))
+      data::complete_early_rows(draft);
     if (batch.unfinished) return;
     const store::Row<model::Cluster> cluster = draft.cluster();
     if (!cluster || managers_.empty() || cluster->spec.hold_feature_level == true) return;

@@ -76,6 +76,13 @@ class PlacementGroups final : public Module {
     if (service && members_.contains(service->id)) due_.insert(service->id);
   }
 
+  void on_data(const store::View& view, const Change<model::Data>& change) override {
+    const auto& [before, after] = change;
+    if (!before || !after || before->heir == after->heir) return;
+    for (const data::ClaimRow& claim : data::claims_on(view, after->id))
+      on_claim(view, {claim, claim});
+  }
+
   // A node that becomes active again may still have tasks whose group has left meanwhile.
   void on_node(const store::View& view, const Change<model::Node>& change) override {
     const auto& [before, after] = change;

@@ -45,11 +45,12 @@ class Module {
   virtual void on_secret(const store::View&, const Change<model::Secret>&) {}
   virtual void on_service(const store::View&, const Change<model::Service>&) {}
   virtual void on_claim(const store::View&, const Change<model::VolumeClaim>&) {}
-  virtual void on_record(const store::View&, const Change<model::VolumeRecord>&) {}
-  virtual void on_standby(const store::View&, const Change<model::Standby>&) {}
-  virtual void on_volume_lease(const store::View&, const Change<model::VolumeLease>&) {}
+  virtual void on_data(const store::View&, const Change<model::Data>&) {}
+  virtual void on_operation(const store::View&, const Change<model::Operation>&) {}
   virtual void on_volume(const store::View&, const Change<model::ClusterVolume>&) {}
   virtual void on_task(const store::View&, const Change<model::Task>&) {}
+  // Called for every change, after the call above if there is one. It is for a feature's own rows.
+  virtual void on_row(const store::View&, const store::RowChange&) {}
   // Writes this module's decisions to `draft`, the uncommitted cluster state, until nothing is left
   // to do or the work budget in `batch` is used up. `now` is the leader's time, for the timestamps
   // in stored objects. Must be cheap when there is nothing to do.
@@ -76,6 +77,7 @@ std::unique_ptr<Module> make_evictions(model::IdSource& ids);
 std::unique_ptr<Module> make_feature_level();
 std::unique_ptr<Module> make_log_nodes();
 std::unique_ptr<Module> make_node_keys();
+std::unique_ptr<Module> make_operations(model::IdSource& ids);
 std::unique_ptr<Module> make_placement();
 std::unique_ptr<Module> make_placement_groups(model::IdSource& ids);
 std::unique_ptr<Module> make_restarts(model::IdSource& ids);
@@ -84,7 +86,6 @@ std::unique_ptr<Module> make_schedules(model::FindTimeZone find_zone);
 std::unique_ptr<Module> make_services(model::IdSource& ids);
 std::unique_ptr<Module> make_updates(model::IdSource& ids);
 std::unique_ptr<Module> make_volume_claims(size_t unused_kept = kUnusedClaimsKept);
-std::unique_ptr<Module> make_volume_leases(model::IdSource& ids);
-std::unique_ptr<Module> make_volume_records();
+std::unique_ptr<Module> make_volume_records(model::IdSource& ids);
 
 }  // namespace skep::planner

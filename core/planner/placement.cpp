@@ -13,6 +13,7 @@
 #include <set>
 #include <utility>
 
+#include "core/data/where.hpp"
 #include "core/orchestrator/versions.hpp"
 #include "core/planner/module.hpp"
 #include "core/rules/constraint.hpp"
@@ -48,7 +49,7 @@ bool waits_for_a_node(const store::View& view, const store::Row<Task>& task) {
 
 // Whether this change may have freed capacity on the task's node.
 bool frees_room(const Task& before, const store::Row<Task>& after) {
-  if (!before.node) return false;
+  if (!before.node) return before.resumes_on && (!after || after->node || !after->wanted());
   const bool newly_unwanted = after && !after->wanted() && after->desired != before.desired;
   return !after || after->ended() || newly_unwanted ||
          (after->stops_for.successor && !before.stops_for.successor);
@@ -132,13 +133,19 @@ class Placement final : public Module {
                  may_be_grouped(view, view.service_by_name(change.row().service));
   }
 
-  void on_volume_lease(const store::View&, const Change<model::VolumeLease>& change) override {
-    retry_all_ |= !change.after;
+  void on_operation(const store::View&, const Change<model::Operation>& change) override {
+    const auto& [before, after] = change;
+    retry_all_ |= !after || (before && before->excludes_tasks() && !after->excludes_tasks());
   }
 
-  void on_standby(const store::View&, const Change<model::Standby>& change) override {
+  void on_data(const store::View&, const Change<model::Data>& change) override {
     const auto& [before, after] = change;
-    retry_all_ |= before && (!after || after->copies.size() < before->copies.size());
+    if (!before) return;
+    retry_all_ |= after ? before->node != after->node || before->heir != after->heir ||
+                              before->copies != after->copies ||
+                              before->mounts.size() > after->mounts.size() ||
+                              (before->state != after->state && !after->copies.empty())
+                        : !before->copies.empty();
   }
 
   void on_volume(const store::View&, const Change<model::ClusterVolume>&) override {
@@ -147,7 +154,9 @@ class Placement final : public Module {
 
   void on_cluster(const store::View&, const Change<model::Cluster>& change) override {
     const auto& [before, after] = change;
-    retry_all_ |= before && after && before->spec.encrypt_networks != after->spec.encrypt_networks;
+    retry_all_ |= before && after &&
+                  (before->spec.encrypt_networks != after->spec.encrypt_networks ||
+                   before->feature_level != after->feature_level);
   }
 
   void on_node(const store::View&, const Change<model::Node>& change) override {
@@ -219,7 +228,8 @@ class Placement final : public Module {
 
   void follow_task(const store::View& view, const Change<Task>& change) {
     const auto& [before, after] = change;
-    if (before && frees_room(*before, after)) freed_.insert(before->node);
+    if (before && frees_room(*before, after))
+      freed_.insert(before->node ? before->node : before->resumes_on);
     const bool waited = waits_for_a_node(view, before);
     const bool waits = waits_for_a_node(view, after);
     if (waited && waits && before->spec_version == after->spec_version) return;
@@ -236,10 +246,11 @@ class Placement final : public Module {
       const std::vector<model::Mount>& mounts = view.spec(key)->task.container.mounts;
       group.goes_anywhere = !after->slot.node &&
                             std::ranges::none_of(mounts, &model::may_be_local) &&
-                            store::slot_volumes(view, *after).empty();
+                            data::slot_volumes(view, *after).empty();
       group.has_volumes = std::ranges::any_of(mounts, &model::Mount::is_volume);
     }
-    group.may_be_tied |= after->returns_to || (!group.goes_anywhere && !after->slot.node);
+    group.may_be_tied |=
+        after->returns_to || after->resumes_on || (!group.goes_anywhere && !after->slot.node);
     group.tasks.emplace_hint(group.tasks.end(), after->slot, after->id);
     group.untried.emplace_hint(group.untried.end(), after->slot, after->id);
     enqueue(key, group);

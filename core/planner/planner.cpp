@@ -36,7 +36,7 @@ void Module::start(const store::View& view) {
 // creates are placed in the planner's next iteration.
 Modules standard_modules(model::IdSource& ids, model::FindTimeZone find_zone) {
   Modules modules;
-  modules.push_back(make_volume_records());
+  modules.push_back(make_volume_records(ids));
   modules.push_back(make_volume_claims());  // early, while an ended task is still wanted
   modules.push_back(make_evictions(ids));
   modules.push_back(make_restarts(ids));
@@ -51,7 +51,7 @@ Modules standard_modules(model::IdSource& ids, model::FindTimeZone find_zone) {
   modules.push_back(make_updates(ids));
   modules.push_back(make_placement_groups(ids));
   modules.push_back(make_schedules(find_zone));  // after services, which ends the last run
-  modules.push_back(make_volume_leases(ids));
+  modules.push_back(make_operations(ids));
   modules.push_back(make_volume_attachments(ids));
   modules.push_back(make_log_nodes());
   modules.push_back(make_root_rotation());
@@ -139,11 +139,11 @@ bool Planner::notify_modules(store::Draft& draft) {
     notify(modules_, &Module::on_secret, draft, change);
     notify(modules_, &Module::on_service, draft, change);
     notify(modules_, &Module::on_claim, draft, change);
-    notify(modules_, &Module::on_record, draft, change);
-    notify(modules_, &Module::on_standby, draft, change);
-    notify(modules_, &Module::on_volume_lease, draft, change);
+    notify(modules_, &Module::on_data, draft, change);
+    notify(modules_, &Module::on_operation, draft, change);
     notify(modules_, &Module::on_volume, draft, change);
     notify(modules_, &Module::on_task, draft, change);
+    for (const auto& module : modules_) module->on_row(draft, change);
   }
   return !journal.empty();
 }

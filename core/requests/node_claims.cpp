@@ -164,6 +164,7 @@ void accept_description(const store::View& view, model::Node& node,
     messages.push_back(fmt::format("only the first {} {} are used", list.size(), what));
   };
   bound(claimed.standalone_volumes, "volumes of standalone containers");
+  bound(claimed.removed_volumes, "removed volumes");
   bound(claimed.shared_drivers, "shared volume drivers");
   bound(claimed.cluster_drivers, "drivers of cluster volumes");
   bound(claimed.drivers, "reports of drivers");

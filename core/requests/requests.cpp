@@ -12,6 +12,7 @@
 #include "core/allocator/capacity.hpp"
 #include "core/allocator/networks.hpp"
 #include "core/allocator/ports.hpp"
+#include "core/data/where.hpp"
 #include "core/identity/renewal.hpp"
 #include "core/identity/rotation.hpp"
 #include "core/model/codec/required_level.hpp"
@@ -35,7 +36,6 @@
 #include "core/scheduler/groups.hpp"
 #include "core/store/files.hpp"
 #include "core/store/transaction_codec.hpp"
-#include "core/store/volume_records.hpp"
 #include "core/update/conditions.hpp"
 #include "core/update/match.hpp"
 #include "core/update/rollback.hpp"
@@ -313,13 +313,13 @@ Status refuse_squatted_volumes(const store::View& view, const model::ServiceSpec
         (present &&
          std::ranges::count(present->task.container.mounts, mount.source, &model::Mount::source)))
       continue;
-    for (const auto& record : store::records_named(view, mount.source))
+    for (const auto& record : data::named(view, mount.source))
       SKEP_TRY(refuse_squatted(view, "volume " + mount.source, record->owner,
                                model::stack_name(mount.volume->labels)));
   }
   if (present) return {};
   // A new service gets the anonymous volumes that a former one of its name has left.
-  for (const auto& record : view.tagged<model::VolumeRecord>(store::mounted_by_tag(spec.name))) {
+  for (const auto& record : view.tagged<model::Data>(store::mounted_by_tag(spec.name))) {
     if (record->name.starts_with(spec.name + ".") &&
         record->owner != model::stack_name(spec.labels))
       SKEP_TRY(

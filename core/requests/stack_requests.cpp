@@ -321,18 +321,7 @@ class StackSwitch {
 Status change_stack(store::Draft& draft, const model::StackChange& change, model::IdSource& ids) {
   store::Draft scratch = scratch_on(draft);
   SKEP_TRY(StackSwitch(scratch, change, ids).run());
-  for (const store::RowChange& row : scratch.take_journal()) {
-    std::visit(
-        [&]<class T>(const store::Replaced<T>& one) {
-          if (!one.after) return draft.erase(one.before->id);
-          if constexpr (std::is_same_v<T, model::Service>) {
-            const model::SpecKey key{one.after->id, one.after->spec_version};
-            if (!draft.spec(key)) draft.put_spec(key, *scratch.spec(key));
-          }
-          draft.put(*one.after);
-        },
-        row);
-  }
+  draft.repeat_changes_of(scratch);
   return {};
 }
 

@@ -8,6 +8,7 @@
 
 #include "core/base/printable.hpp"
 #include "core/base/text.hpp"
+#include "core/data/where.hpp"
 #include "core/requests/image_requests.hpp"
 #include "core/requests/stack_requests.hpp"
 #include "core/rules/features.hpp"
@@ -19,7 +20,6 @@
 #include "core/rules/scopes.hpp"
 #include "core/rules/ties.hpp"
 #include "core/rules/validate.hpp"
-#include "core/store/volume_records.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::requests {
@@ -185,7 +185,7 @@ class Admission {
   // Whether a removed service of this name has left anonymous volumes, which a new one would get.
   bool has_foreign_leftovers(const std::string& service) const {
     if (whole_.service_by_name(service)) return false;
-    for (const auto& record : whole_.tagged<model::VolumeRecord>(store::mounted_by_tag(service))) {
+    for (const auto& record : whole_.tagged<model::Data>(store::mounted_by_tag(service))) {
       for (const model::ServiceMount& mount : record->mounts) {
         if (mount.service == service && mount.source.empty() && record->owner != stack_)
           return true;
@@ -237,18 +237,18 @@ class Admission {
     if (!mount.is_volume() || name.empty() || is_granted("volume:" + name)) return;
     if (!is_declared(mount)) return need("volume:" + name);
     // A volume that is restored for a service has no owner until that service starts with it.
-    const auto is_foreign = [&](const store::Row<model::VolumeRecord>& record) {
+    const auto is_foreign = [&](const store::Row<model::Data>& record) {
       return record->owner != stack_ && !(record->owner.empty() && is_guarded_.contains(name));
     };
     if (store::volume_named(whole_, name) ||
-        std::ranges::any_of(store::records_named(whole_, name), is_foreign))
+        std::ranges::any_of(data::named(whole_, name), is_foreign))
       note_taken("volume", name);
   }
 
   bool is_recorded_as_own(const std::string& volume) const {
-    const auto records = store::records_named(whole_, volume);
+    const auto records = data::named(whole_, volume);
     return !records.empty() && std::ranges::all_of(records, [&](const auto& record) {
-      return record->owner == stack_ && record->state != model::VolumeRecord::State::expected;
+      return record->owner == stack_ && record->state != model::Data::State::expected;
     });
   }
 

@@ -6,13 +6,13 @@
 #include <fmt/core.h>
 
 #include "core/allocator/capacity.hpp"
+#include "core/data/where.hpp"
 #include "core/rules/features.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/mounts.hpp"
 #include "core/rules/system_objects.hpp"
 #include "core/rules/volume_steps.hpp"
 #include "core/store/transaction_codec.hpp"
-#include "core/store/volume_records.hpp"
 #include "core/store/volumes.hpp"
 #include "core/templates/template.hpp"
 
@@ -126,11 +126,11 @@ Status begin_removal(const store::View& view, ClusterVolume& volume) {
     };
     if (std::ranges::none_of(view.specs_of(service->id), may_mount_it)) return;
     view.each_task_of_service(service->id, [&](const store::Row<model::Task>& task) {
-      if (task->wanted() && store::mounts_volume(view, *task, volume.spec.name))
+      if (task->wanted() && data::mounts_volume(view, *task, volume.spec.name))
         user = "service " + service->name;
     });
   });
-  view.each<model::VolumeLease>([&](const store::Row<model::VolumeLease>& lease) {
+  view.each<model::Operation>([&](const store::Row<model::Operation>& lease) {
     if (lease->cluster_volume == volume.id) user = lease->purpose;
   });
   if (!user.empty()) return fail(ErrorKind::conflict, "it is in use by " + user);
@@ -333,91 +333,6 @@ Status report_volume(store::Draft& draft, model::NodeId node, const model::Volum
   } else {
     draft.erase(row->id);
   }
-  return {};
-}
-
-// Records that a slot's local volume is on the machine `claim.hostname`. If no node has that name
-// yet, claim.node stays unset, and the claim applies to the node that later joins under that name.
-Status claim_volume(store::Draft& draft, model::VolumeClaim claim) {
-  for (const std::string* name : {&claim.service, &claim.volume, &claim.hostname}) {
-    if (name->empty() || name->size() > 255)
-      return fail(ErrorKind::invalid, "Service, Volume and Hostname need 1 to 255 characters each");
-  }
-  model::Task task;
-  task.service_name = claim.service;
-  task.slot = claim.slot;
-  claim.id = model::claim_id(task, claim.volume);
-  if (claim.node) {
-    draft.put(std::move(claim));
-    return {};
-  }
-  if (const store::Row<model::VolumeClaim> known = draft.get(claim.id)) {
-    if (known->hostname == claim.hostname) return {};
-    return fail(ErrorKind::conflict, "volume " + claim.volume + " is on " + known->hostname);
-  }
-  for (const store::Row<model::Node>& node : draft.nodes_by_name(claim.hostname))
-    claim.node = node->id;
-  draft.put(std::move(claim));
-  return {};
-}
-
-Status note_volume(store::Draft& draft, const model::VolumeNews& news) {
-  using Kind = model::VolumeNews::Kind;
-  using model::VolumeRecord;
-  const VolumeRecord& told = news.record;
-  SKEP_TRY(model::validate_data_name(told.name));
-  const model::VolumeRecordId id = model::record_id(told.node, told.name);
-  const store::Row<VolumeRecord> stored = draft.get(id);
-  if (news.kind == Kind::removed || news.kind == Kind::gone) {
-    if (!stored) return {};
-    VolumeRecord row = *stored;
-    if (news.kind == Kind::gone) {
-      if (row.state == VolumeRecord::State::confirmed) row.state = VolumeRecord::State::gone;
-      draft.put(std::move(row));
-      return {};
-    }
-    for (const store::Row<model::Task>& task : store::tasks_using(draft, row)) {
-      if (!task->wanted() || store::is_silent(draft, row.node)) continue;
-      if (row.state != VolumeRecord::State::gone)
-        return fail(ErrorKind::conflict, "service " + task->service_name + " uses " + row.name +
-                                             " on " + row.hostname + "; remove that mount first");
-      row.state = VolumeRecord::State::confirmed;  // only the lost data is given up
-      draft.put(std::move(row));
-      return {};
-    }
-    draft.erase(id);
-    // A removed service's claim would make its next deploy wait for data that is no more.
-    for (const auto& claim : draft.tagged<model::VolumeClaim>(store::claim_tag(row.name))) {
-      if (claim->node == row.node && claim->volume == row.name &&
-          !draft.service_by_name(claim->service))
-        draft.erase(claim->id);
-    }
-    return {};
-  }
-  const store::Row<model::Node> node = draft.node(told.node);
-  if (!node) return fail(ErrorKind::not_found, "node " + told.node.str() + " not found");
-  if (store::volume_named(draft, told.name)) return {};
-  VolumeRecord row =
-      stored ? *stored : VolumeRecord{.id = id, .name = told.name, .node = told.node};
-  // As on the node, an existing volume keeps its driver.
-  const bool is_new = !stored || stored->state != VolumeRecord::State::confirmed;
-  if (told.driver && (is_new || (!row.driver && news.kind == Kind::restored)))
-    row.driver = told.driver;
-  const model::Labels of_features = model::data_labels_in(told.labels);
-  for (const auto& [name, value] : told.labels) {
-    if (name == model::kSharedLabel || of_features.contains(name)) row.labels[name] = value;
-  }
-  const model::Storage storage =
-      store::storage_of(draft, row.driver.value_or(model::VolumeDriverConfig()), row.labels);
-  if (storage == model::Storage::memory) return {};
-  row.shared = storage == model::Storage::shared;
-  row.hostname = node->description.hostname;
-  row.state = VolumeRecord::State::confirmed;
-  row.filled |= news.kind != Kind::made;
-  row.unwritten &= news.kind == Kind::made;
-  if (row.owner.empty() && model::is_mounted_only_by(row, told.owner)) row.owner = told.owner;
-  if (row.mounts.empty()) row.mounts = told.mounts;
-  draft.put(std::move(row));
   return {};
 }
 

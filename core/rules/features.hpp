@@ -33,6 +33,7 @@ struct Problem;
 
 namespace skep::model {
 
+struct Data;
 struct GrantKind;
 struct Need;
 
@@ -113,6 +114,8 @@ struct FeatureRules {
   // Whether the feature can take the task's local volumes to another node. If so, a drain leaves it to
   // the feature to stop the task.
   bool (*moves_data_of)(const store::View& view, const Task& task) = nullptr;
+  // For a task that waits for this data's node: how the feature can bring the data to another; or "".
+  std::string (*way_to_data)(const store::View& view, const Data& data) = nullptr;
   // Carries out a FeatureRequest on the leader. `data` is untrusted. An error discards the draft.
   Status (*apply)(store::Draft& draft, std::string_view data, IdSource& ids,
                   WallTime now) = nullptr;

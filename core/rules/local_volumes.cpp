@@ -204,15 +204,15 @@ VolumeClaimId claim_id(const Task& task, std::string_view volume) {
   return {{fnv1a(task.service_name + "." + task.slot.str()), fnv1a(volume)}};
 }
 
-VolumeRecordId record_id(NodeId node, std::string_view name) {
-  return {{node.bits.high ^ node.bits.low, fnv1a(name)}};
+std::string data_name(const std::string& volume) {
+  return names_a_bind(volume) ? clean_path(volume) : volume;
 }
 
-std::string move_warning(const VolumeClaim& claim) {
+std::string move_warning(const VolumeClaim& claim, const std::string& hostname) {
   if (!claim.moved_task)
     return "volume " + claim.volume + " was copied from " + claim.former_hostname;
   const std::string volume = "volume " + claim.volume;
-  if (claim.former_hostname == claim.hostname)
+  if (claim.former_hostname == hostname)
     return volume + " was last used before the node joined again";
   return volume + " is new or outdated: this replica's data is on " + claim.former_hostname;
 }

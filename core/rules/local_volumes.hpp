@@ -14,7 +14,7 @@
 #include <vector>
 
 #include "core/base/result.hpp"
-#include "core/model/volume_record.hpp"
+#include "core/model/data.hpp"
 
 namespace skep::model {
 
@@ -26,7 +26,7 @@ VolumePolicy volume_policy(const ServiceSpec& spec);
 // Whether updates and rollbacks to this spec are stop-first, whatever order it asks for. That is so
 // if its tasks write to a local volume, because two database servers on one volume corrupt it. The
 // label skep.volume-overlap=allow turns this protection off. `is_local` tells of a mount whether its
-// volume may be local, as store::may_be_local() does.
+// volume may be local, as data::may_be_local() does.
 using IsLocal = std::function<bool(const Mount&)>;
 bool must_stop_first(const ServiceSpec& spec, const IsLocal& is_local);
 
@@ -59,6 +59,8 @@ std::vector<std::string> data_binds(const TaskSpec& task, const Labels& service_
 inline bool names_a_bind(std::string_view volume) {
   return volume.starts_with('/');
 }
+// The name of a volume's or a bind's row (Data::name).
+std::string data_name(const std::string& volume);
 
 // Expands the template in `text`, a field of one of the task's mounts. `node` is null if the task
 // isn't placed yet; a template that depends on the task's id or on the node then yields "".
@@ -78,7 +80,7 @@ bool has_volume_named_by_node(const Task& task, const ServiceSpec& spec);
 // isn't. Returns nothing for a global service or job.
 //
 // Anonymous volumes are taken from the status of `task` alone. To include those of the slot's
-// earlier tasks, use store::slot_volumes().
+// earlier tasks, use data::slot_volumes().
 std::vector<std::string> slot_volumes(const Task& task, const ServiceSpec& spec);
 
 // Computes the id of the VolumeClaim that records which node has `volume` for the replica (slot) of
@@ -86,13 +88,9 @@ std::vector<std::string> slot_volumes(const Task& task, const ServiceSpec& spec)
 // records are adjacent in the store. Never change this computation, because the ids are persisted.
 VolumeClaimId claim_id(const Task& task, std::string_view volume);
 
-// Computes the id of the record of the volume `name` on `node`, which need not exist. The records of
-// one node are adjacent in the store. Never change this computation, because the ids are persisted.
-VolumeRecordId record_id(NodeId node, std::string_view name);
-
 // Returns a warning that a replica has moved away from the node on which it used the local volume
-// `claim.volume`. Requires: `claim` records such a move.
-std::string move_warning(const VolumeClaim& claim);
+// `claim.volume`, and is now on `hostname`. Requires: `claim` records such a move.
+std::string move_warning(const VolumeClaim& claim, const std::string& hostname);
 
 // Shared local volumes: all services that mount one see the same folder, as under Docker Compose.
 //

@@ -36,10 +36,10 @@ void enter(ClusterVolume& volume, VolumeAttachment& attachment, AttachmentState 
            WallTime now);
 
 // Records that `user` is waiting to use the volume on `node`, unless it is already listed there. A
-// user is either a task or a VolumeLease (a reservation for a backup, restore or move).
+// user is either a task or a Operation (a reservation for a backup, restore or move).
 void add_user(ClusterVolume& volume, const Node& node, VolumeUser user);
 
-// Checks that `node` may now mount the volume for `user`, the id of a task or of a VolumeLease (a
+// Checks that `node` may now mount the volume for `user`, the id of a task or of a Operation (a
 // reservation for a backup, restore or move). Errors: busy if the node must wait. The message says
 // why, or is empty if the volume is simply still being attached.
 Status check_grant(const ClusterVolume& volume, NodeId node, TaskId user);

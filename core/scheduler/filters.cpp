@@ -27,6 +27,7 @@ const model::NodeDescription& description_of(const Offer& offer) {
 
 bool is_available(const Demand& demand, const Offer& offer) {
   const model::Node& node = *offer.load.node;
+  if (offer.resumes && !node.is_drained() && !node.is_shutting_down()) return node.is_ready();
   if (!offer.is_return && !demand.spec->settings.stays_on_drain) return takes_tasks(node);
   return node.is_ready() && !node.description.takes_no_tasks;
 }

@@ -60,6 +60,7 @@ struct Offer {
   // The task comes back after the node's shutdown, or waits there for its data to be moved. The node's
   // availability then doesn't bar it.
   bool is_return = false;
+  bool resumes = false;  // see Task::resumes_on
 };
 
 // Applies the filters to nodes, and counts each refused node under the first filter that it fails.

@@ -8,6 +8,7 @@
 #include <tuple>
 
 #include "core/base/text.hpp"
+#include "core/data/where.hpp"
 #include "core/rules/features.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/platforms.hpp"
@@ -102,13 +103,13 @@ class GroupSearch {
   std::map<std::string, std::set<std::string>> nonlocal_;  // by service; a cache
 };
 
-// Adds the node of `claim` to `place`. A second node makes `place` split.
-void add_claim(const store::View& view, VolumeClaim claim, std::optional<VolumeNode>& place) {
-  const store::Row<model::Node> node = node_of(view, claim);
+// Adds the node of `row`, unless that is null, to `place`. A second node makes `place` split.
+void add_data(const store::View& view, const data::DataRow& row, std::optional<VolumeNode>& place) {
+  if (!row) return;
+  const store::Row<model::Node> node = data::node_of(view, *row);
   if (place && (place->apart || place->node == node)) return;
   if (!place) place = VolumeNode{.node = node, .policy = model::VolumePolicy::pin};
-  claim.service.clear();
-  (place->claim ? place->apart : place->claim) = std::make_shared<VolumeClaim>(std::move(claim));
+  (place->data ? place->apart : place->data) = row;
 }
 
 // Works out a GroupSite.
@@ -156,7 +157,7 @@ class SiteSurvey {
       parts_[node->id].services.insert(task->service);
       ++parts_[node->id].tasks;
     }
-    if (store::slot_claims(view_, *task).empty()) return;
+    if (data::slot_claims(view_, *task).empty()) return;
     const std::optional<VolumeNode> own = volume_node_of(view_, *task);
     if (own && own->policy == model::VolumePolicy::pin) pins_.push_back(*own);
     if (own && own->node &&
@@ -173,18 +174,19 @@ class SiteSurvey {
     std::ranges::stable_sort(claims, {}, &VolumeClaim::slot);
     std::optional<VolumeNode> place;
     for (const auto& claim : claims) {
-      if (is_current_claim(view_, *claim, users)) add_claim(view_, *claim, place);
+      if (is_current_claim(view_, *claim, users)) add_data(view_, data::of(view_, *claim), place);
     }
     if (!place) place = locate_by_tasks(volume, users);
     if (!place) {
-      for (const auto& claim : claims) add_claim(view_, *claim, place);
+      for (const auto& claim : claims) add_data(view_, data::of(view_, *claim), place);
     }
     if (!place) return;
-    // A claim that names the node by its id is better than one that has only its host name.
-    store::Row<VolumeClaim> best;
+    // Data that is on the node is better than data whose heir it is.
+    data::DataRow best;
     for (const auto& claim : claims) {
-      if (!place->node || node_of(view_, *claim) != place->node) continue;
-      if (!best || !best->node || claim->node == place->node->id) best = claim;
+      const data::DataRow row = data::of(view_, *claim);
+      if (!row || !place->node || data::node_of(view_, *row) != place->node) continue;
+      if (!best || !best->node || row->node == place->node->id) best = row;
     }
     site_.volumes[volume] = {*place, best};
   }
@@ -207,16 +209,10 @@ class SiteSurvey {
       for (const store::Row<Task>& task : placed_[user]) {
         // A task that is still waiting for the volume doesn't prove that the volume is on its node:
         // the volume may have been moved since the task was placed.
-        if (!store::mounts_volume(view_, *task, volume) || may_await_volume(*task, volume) ||
+        if (!data::mounts_volume(view_, *task, volume) || may_await_volume(*task, volume) ||
             !may_have_written(*task, volume))
           continue;
-        const store::Row<model::Node> node = view_.node(task->node);
-        add_claim(view_,
-                  {.meta = node->meta,
-                   .volume = volume,
-                   .node = node->id,
-                   .hostname = node->description.hostname},
-                  place);
+        add_data(view_, data::at(view_, task->node, volume), place);
       }
     }
     return place;
@@ -240,7 +236,7 @@ class SiteSurvey {
     site_.node = site_.data->node;
     site_.other_data = site_.data->apart;
     for (const VolumeNode& pin : pins) {
-      if (!site_.other_data && pin.node != site_.node) site_.other_data = pin.claim;
+      if (!site_.other_data && pin.node != site_.node) site_.other_data = pin.data;
     }
   }
 
@@ -380,8 +376,8 @@ Status check_group(const PlacementGroup& group) {
 std::optional<VolumeNode> GroupSite::pin_of(const store::View& view, const Task& task) const {
   std::optional<VolumeNode> pin;
   const auto add = [&](const VolumeNode& place) {
-    add_claim(view, *place.claim, pin);
-    if (place.apart) add_claim(view, *place.apart, pin);
+    add_data(view, place.data, pin);
+    add_data(view, place.apart, pin);
   };
   for (const std::string& name : volumes_shared_by(view, task)) {
     if (const auto shared = volumes.find(name); shared != volumes.end()) add(shared->second.place);
@@ -396,7 +392,7 @@ std::optional<VolumeNode> GroupSite::pin_of(const store::View& view, const Task&
 std::string GroupSite::why_apart(const store::View& view) const {
   if (other_data) {
     return fmt::format("volume {} is on {}, but volume {} is on {}; see `skep volume move`",
-                       data->claim->volume, data->claim->hostname, other_data->volume,
+                       data->data->name, data->data->hostname, other_data->name,
                        other_data->hostname);
   }
   for (const store::Row<Task>& task : tasks) {
@@ -422,7 +418,7 @@ bool must_return_to_folder(const store::View& view, const Task& task) {
   const GroupSite site = site_of(view, group_of(view, *spec));
   const std::optional<VolumeNode> pin = site.pin_of(view, task);
   return pin && !pin->apart && !site.other_data && pin->node && pin->node->id != task.node &&
-         model::is_unwritten(task.status, pin->claim->volume) && takes_tasks(*pin->node) &&
+         model::is_unwritten(task.status, pin->data->name) && takes_tasks(*pin->node) &&
          model::satisfies_constraints(*pin->node, spec->task);
 }
 
@@ -460,7 +456,7 @@ std::string drain_warning(const store::View& view, const model::Node& node) {
       return;
     present.insert(task->service_name);
     const std::optional<VolumeNode> own = volume_node_of(view, *task);
-    if (own && own->policy == model::VolumePolicy::pin && own->claim->node == node.id)
+    if (own && own->policy == model::VolumePolicy::pin && own->data->node == node.id)
       pinned.insert(task->service_name);
   });
   for (const std::string& name : pinned) {

@@ -53,12 +53,12 @@ Status check_group(const PlacementGroup& group);
 // Where a group's data and tasks are.
 struct GroupSite {
   struct SharedVolume {
-    VolumeNode place;  // its claims stand for all members, so their `service` is empty
-    store::Row<model::VolumeClaim> claim;  // any slot's claim on that node; null if none has one
+    VolumeNode place;             // it stands for all members, so its `service` is empty
+    skep::data::DataRow claimed;  // the data on that node that any slot claims; null if none does
   };
   std::map<std::string, SharedVolume> volumes;  // the shared volumes that are on a node, by name
   std::optional<VolumeNode> data;               // the pinned data that holds the group on its node
-  store::Row<model::VolumeClaim> other_data;    // pinned data on another node; usually null
+  skep::data::DataRow other_data;               // pinned data on another node; usually null
   // The node of `data`, or else the best of the nodes that have tasks of the group. Null if the
   // group is on no node, or its data is on a node that was removed.
   store::Row<model::Node> node;

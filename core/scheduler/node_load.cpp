@@ -62,7 +62,7 @@ void NodeLoads::on_task(const store::View& view, const store::Replaced<Task>& ch
   const auto& [before, after] = change;
   const auto counted = [](const Task& one) {
     return std::tuple(one.node, one.spec_version, one.ended(), is_active(one),
-                      one.stops_for.successor);
+                      one.stops_for.successor, one.wanted(), one.resumes_on);
   };
   if (before && after && counted(*before) == counted(*after) &&
       before->status.host_ports == after->status.host_ports)
@@ -73,9 +73,11 @@ void NodeLoads::on_task(const store::View& view, const store::Replaced<Task>& ch
 }
 
 void NodeLoads::count(const store::View& view, const Task& task, int32_t by) {
-  if (!task.node || task.ended()) return;
-  if (const auto load = loads_.find(task.node); load != loads_.end())
+  const model::NodeId node = task.node || !task.wanted() ? task.node : task.resumes_on;
+  if (!node || task.ended()) return;
+  if (const auto load = loads_.find(node); load != loads_.end())
     by > 0 ? load->second.add(view, task) : load->second.remove(view, task);
+  if (!task.node) return note_change(node);
   auto& [nodes, by_active] = footprints_[task.service];
   Presence& presence = nodes[task.node];
   if (is_active(task)) {

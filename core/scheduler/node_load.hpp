@@ -5,7 +5,8 @@
 // derived state: after a draft is discarded, they are rebuilt by feeding in all rows.
 //
 // A task counts as *active* while it is meant to run and no rolling update is about to stop it. It
-// holds its reservation and its host-mode ports until it has ended, even after being told to stop.
+// holds its reservation and its host-mode ports until it has ended, even after being told to stop. One
+// that an operation keeps waiting counts on the node where it will resume.
 //
 // The rules: docs/reference/semantics.md#placement
 // SPDX-License-Identifier: Apache-2.0

@@ -10,6 +10,9 @@
 #include <utility>
 
 #include "core/base/printable.hpp"
+#include "core/data/adopt.hpp"
+#include "core/data/changes.hpp"
+#include "core/data/owners.hpp"
 #include "core/rules/features.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/mounts.hpp"
@@ -19,7 +22,6 @@
 #include "core/scheduler/filters.hpp"
 #include "core/scheduler/tunnels.hpp"
 #include "core/scheduler/volume_nodes.hpp"
-#include "core/store/volume_records.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::scheduler {
@@ -51,32 +53,32 @@ struct ExpectedVolumes {
   std::vector<std::string> names;
   bool are_awaited = false;
 
-  // Adds the volume of `claim`, for a task on `node`. Requires: the claim names that node, or one
-  // whose host name it has taken over. Such a replacement machine may lack the data, so with the
-  // policy `pin` the task waits for the volume instead of starting with an empty one.
-  void add(const model::VolumeClaim& claim, model::NodeId node, model::VolumePolicy policy) {
-    if (std::ranges::count(names, claim.volume) == 0) names.push_back(claim.volume);
-    are_awaited |= policy == model::VolumePolicy::pin && claim.node && claim.node != node;
+  // Adds the volume `name`, for a task on `node`, which has `row` or is its heir. An heir may lack the
+  // data, so with the policy `pin` the task waits for the volume instead of starting with an empty one.
+  void add(const std::string& name, const model::Data& row, model::NodeId node,
+           model::VolumePolicy policy) {
+    if (std::ranges::count(names, name) == 0) names.push_back(name);
+    are_awaited |= policy == model::VolumePolicy::pin && row.node && row.node != node;
   }
 
   void add_shared(const store::View& view, const Task& task, const GroupSite& site) {
     for (const std::string& name : volumes_shared_by(view, task)) {
       const auto volume = site.volumes.find(name);
-      if (volume != site.volumes.end() && volume->second.claim)
-        add(*volume->second.claim, volume->second.place.node->id, model::VolumePolicy::pin);
+      if (volume != site.volumes.end() && volume->second.claimed)
+        add(name, *volume->second.claimed, volume->second.place.node->id, model::VolumePolicy::pin);
     }
   }
 
   // Adds the volumes for which another task waits on the node of `task`. Otherwise `task` would
   // create them empty, and the other would take that for its data.
   void add_awaited_by_others(const store::View& view, const Task& task) {
-    for (const model::VolumeRecord& own : store::volumes_of(view, task, *view.spec_of(task))) {
-      const auto record = view.get(model::record_id(task.node, own.name));
-      if (!record || record->state != model::VolumeRecord::State::expected) continue;
-      const auto waits = [&](const store::Row<Task>& other) {
-        return other->wanted() && may_await_volume(*other, own.name);
-      };
-      if (std::ranges::none_of(store::tasks_using(view, *record), waits)) continue;
+    for (const model::Data& own : data::declared_by(view, task, *view.spec_of(task))) {
+      if (data::inherited_by(view, task.node, own.name).empty()) continue;
+      bool is_awaited = false;
+      view.each_task_of_node(task.node, [&](const store::Row<Task>& other) {
+        is_awaited |= other->wanted() && may_await_volume(*other, own.name);
+      });
+      if (!is_awaited) continue;
       if (std::ranges::count(names, own.name) == 0) names.push_back(own.name);
       are_awaited = true;
     }
@@ -108,19 +110,27 @@ bool fits_soon(const store::View& view, const Demand& demand, const Task& task,
     load.add(view, *other);
     if (is_sibling) siblings.insert(other->slot);
   });
-  return Refusals().passes(demand, {load, siblings.size()});
+  return Refusals().passes(
+      demand, {.load = load, .copies = siblings.size(), .resumes = task.resumes_on == node->id});
 }
 
-// Returns a task of a removed service that still mounts one of `task`'s local volumes on the node,
+// Returns a task of a removed service that still mounts a local volume or bind of `task` on the node,
 // or null. It may be the same database under its former service name, still writing its data.
 store::Row<Task> removed_sharing_service(const store::View& view, const Task& task,
                                          model::NodeId node) {
   store::Row<Task> found;
-  const std::vector<std::string> volumes = model::shareable_volumes(*view.spec_of(task));
+  const store::Row<model::ServiceSpec> spec = view.spec_of(task);
+  std::vector<std::string> volumes = model::data_binds(spec->task, spec->labels);
+  for (const model::Mount& mount : spec->task.container.mounts) {
+    if (model::may_be_local(mount) && !mount.source.empty()) volumes.push_back(mount.source);
+  }
   if (volumes.empty()) return found;
+  for (std::string& name : volumes)
+    name = model::mount_text(name, task, *spec, view.node(node).get());
+  std::erase(volumes, "");
   view.each_task_of_node(node, [&](const store::Row<Task>& other) {
     if (!other->ended() && !view.service(other->service) &&
-        store::mounts_any_volume(view, *other, volumes))
+        data::mounts_any_volume(view, *other, volumes))
       found = other;
   });
   return found;
@@ -166,21 +176,16 @@ store::Row<model::Node> preferred_node(const store::View& view, const Task& task
 
 // A slot claims a volume before its node has agreed to mount it. A node trusts the list, so it must not
 // have a guarded volume (TaskSpec::guarded_volumes) that the records don't know as the stack's own.
-void expect_volumes(const store::View& view, Task& task, ExpectedVolumes expected) {
-  const store::Row<model::ServiceSpec> spec = view.spec_of(task);
-  const auto is_own = [&](const store::Row<model::VolumeRecord>& record) {
-    const bool is_there = record->node == task.node || store::is_lost(view, *record);
-    const bool was_restored =
-        record->owner.empty() && record->filled && model::is_mounted_only_by(*record, spec->owner);
-    return is_there && record->state != model::VolumeRecord::State::expected &&
-           (record->owner == spec->owner || was_restored);
-  };
+void expect_volumes(store::Draft& draft, Task& task, ExpectedVolumes expected,
+                    model::WallTime now) {
+  const store::Row<model::ServiceSpec> spec = draft.spec_of(task);
   std::erase_if(expected.names, [&](const std::string& name) {
     return std::ranges::count(spec->task.guarded_volumes, name) > 0 &&
-           std::ranges::none_of(store::records_named(view, name), is_own);
+           !data::is_known_as_own(draft, name, *spec, task.node);
   });
   task.expected_volumes = std::move(expected.names);
   task.awaits_expected_volumes = expected.are_awaited;
+  task.data = data::place(draft, task, now);
 }
 
 // See Task::volume_driver. `spec` is the service's current one.
@@ -228,11 +233,14 @@ class SpecPass {
       }
       Result<VolumeFit> fit = chooser.fit(*task);
       if (!fit) {
-        leave_pending(task, fit.error().message);
+        const bool is_held = fit.error().kind == kHeldByOperation;
+        leave_pending(task, fit.error().message, {},
+                      is_held ? ConditionKind::awaits_operation : ConditionKind::awaits_node);
         continue;
       }
       budget_.charge(fit->users / kNodesPerRead);
       demand_.volumes = std::move(*fit);
+      if (queue_behind_last_look(task)) continue;
       if (!group_.members.empty()) {
         if (!site_.data && !site_.node && postpone_untied(task)) continue;
         place_member(task);
@@ -264,25 +272,23 @@ class SpecPass {
 
  private:
   std::optional<VolumeNode> volume_node_under_former_name(const Task& task) {
+    std::optional<VolumeNode> first;
     for (const std::string& volume : model::slot_volumes(task, *demand_.spec)) {
-      auto claim = nearest_claim(draft_, task, volume, budget_);
-      if (!claim && task.slot.number <= 1) claim = claim_on_filled(draft_, volume);
-      if (!claim) continue;
-      if (std::optional<VolumeNode> volume_node =
-              inherited_volume_node(draft_, task, demand_, *claim))
-        return volume_node;
+      const auto next = inherited_volume_node(draft_, task, demand_, volume, budget_);
+      if (!first) first = next;
+      if (next && next->node != first->node) first->apart = next->data;
     }
-    return std::nullopt;
+    return first;
   }
 
   // Returns the local volumes that the task should find on `node`: the volumes that were last used
   // on that node, or were moved to it.
   ExpectedVolumes volumes_at(const store::Row<model::Node>& node, const Task& task) {
     ExpectedVolumes expected;
-    for (const std::string& volume : store::slot_volumes(draft_, task)) {
-      const auto claim = nearest_claim(draft_, task, volume, budget_);
-      if (claim && node_of(draft_, *claim) == node)
-        expected.add(*claim, node->id, model::volume_policy(*current_));
+    for (const std::string& volume : data::slot_volumes(draft_, task)) {
+      const data::DataRow row = nearest_data(draft_, task, volume, budget_);
+      if (row && data::node_of(draft_, *row) == node)
+        expected.add(volume, *row, node->id, model::volume_policy(*current_));
     }
     expected.add_shared(draft_, task, site_);
     return expected;
@@ -300,17 +306,49 @@ class SpecPass {
     return true;
   }
 
+  // A task may first write to a project's folder as it stops. Those who share that folder must then stay, and so
+  // must its service under a new name. So this leaves `task` pending until that is known. Returns whether it did.
+  bool queue_behind_last_look(const store::Row<Task>& task) {
+    for (const model::Mount& mount : demand_.spec->task.container.mounts) {
+      if (!model::is_observed(mount) || task->slot.node) continue;
+      for (const data::DataRow& row : data::named(draft_, mount.source)) {
+        if (!row->unwritten || store::is_silent(draft_, row->node)) continue;
+        const auto is_removed = [&](const auto& one) { return !data::service_of(draft_, one); };
+        if (std::ranges::any_of(row->mounts, is_removed) &&
+            queue_behind_removed_service(task, row->node))
+          return true;
+        if (model::shares_volumes(*current_) && queue_behind_users(task, *row)) return true;
+      }
+    }
+    return false;
+  }
+
+  // Leaves the task pending if all users of `row` are stopping. Its own predecessor holds it back anyway.
+  bool queue_behind_users(const store::Row<Task>& task, const model::Data& row) {
+    const std::vector<store::Row<Task>> users = data::tasks_using(draft_, row);
+    const auto other = std::ranges::find_if(users, [&](const store::Row<Task>& user) {
+      return user->service != task->service || user->slot != task->slot;
+    });
+    if (other == users.end() || std::ranges::any_of(users, &Task::wanted)) return false;
+    leave_pending(task, "waiting for a task on " + row.hostname + " to stop", {},
+                  ConditionKind::awaits_stop);
+    return true;
+  }
+
   // Places the task on `node`, or queues it there, if that passes the filters.
   bool try_node(const store::Row<Task>& task, model::NodeId node, Refusals& refused,
                 ExpectedVolumes expected = {}) {
     const auto load = loads_.all().find(node);
     if (load == loads_.all().end()) return false;
-    Offer offer = offer_of(draft_, loads_, demand_, load->second);
+    std::optional<NodeLoad> without_own;
+    if (task->resumes_on == node) without_own.emplace(load->second).remove(draft_, *task);
+    Offer offer = offer_of(draft_, loads_, demand_, without_own ? *without_own : load->second);
+    offer.resumes = without_own.has_value();
     offer.is_return = load->second.node->is_drained()
                           ? model::moves_with_its_data(draft_, at_node(*task, node, now_))
                           : task->returns_to == node;
     if (!refused.passes(demand_, offer)) return false;
-    if (!queue_behind_removed_service(task, node)) assign(task, node, std::move(expected));
+    if (!queue_behind_removed_service(task, node)) assign(task, offer.load, std::move(expected));
     return true;
   }
 
@@ -325,10 +363,15 @@ class SpecPass {
     return true;
   }
 
-  // Places the task on its preferred_node(), or queues it there. Returns false if it can't.
+  // Places the task where an operation has stopped its slot, or else on its preferred_node(); or queues
+  // it there. Returns false if it can't.
   bool keep_at_preferred_node(const store::Row<Task>& task) {
-    const store::Row<model::Node> node = preferred_node(draft_, *task, demand_.spec->task);
     Refusals ignored;
+    if (const store::Row<model::Node> kept =
+            task->resumes_on ? draft_.node(task->resumes_on) : nullptr;
+        kept && group_.allows(*kept) && place_or_queue(task, kept, ignored))
+      return true;
+    const store::Row<model::Node> node = preferred_node(draft_, *task, demand_.spec->task);
     return node && suits_group(draft_, group_, node) && place_or_queue(task, node, ignored);
   }
 
@@ -448,7 +491,7 @@ class SpecPass {
     for (const store::Row<Task>& task : tasks) {
       if (Refusals refused; task->slot.node) {
         if (!try_node(task, task->slot.node, refused))
-          leave_pending(task, prefix + refused.explain(), refused, kind);
+          leave_pending(task, prefix + refused.explain() + demand_.volumes.advice, refused, kind);
         continue;
       }
       if (!candidates)
@@ -457,11 +500,11 @@ class SpecPass {
       const model::NodeId node = reason.empty() ? candidates->best() : model::NodeId();
       if (node) {
         if (queue_behind_removed_service(task, node)) continue;
-        assign(task, node, {});
+        assign(task, loads_.all().at(node), {});
         candidates->placed();
         continue;
       }
-      if (reason.empty()) reason = prefix + explain_all_nodes(by_all);
+      if (reason.empty()) reason = prefix + explain_all_nodes(by_all) + demand_.volumes.advice;
       leave_pending(task, reason, by_all, kind);
     }
     if (candidates) budget_.charge(candidates->looked_at() / kNodesPerRead);
@@ -491,15 +534,15 @@ class SpecPass {
     put(before, std::move(task));
   }
 
-  void assign(const store::Row<Task>& before, model::NodeId node, ExpectedVolumes expected) {
-    Task task = at_node(*before, node, now_);
-    task.generic_resources = *loads_.all().at(node).generic_share(demand_.reserved);
+  void assign(const store::Row<Task>& before, const NodeLoad& load, ExpectedVolumes expected) {
+    Task task = at_node(*before, load.node->id, now_);
+    task.generic_resources = *load.generic_share(demand_.reserved);
     task.volumes = demand_.volumes.volumes;
     task.volume_driver = volume_driver_;
     if (model::volume_policy(*current_) != model::VolumePolicy::move)
       expected.add_awaited_by_others(draft_, task);
     budget_.charge(expected.names.size() / kNamesPerWrite * store::kReadsPerWrite);
-    expect_volumes(draft_, task, std::move(expected));
+    expect_volumes(draft_, task, std::move(expected), now_);
     block_for_volumes(draft_, task, now_);
     enroll(draft_, task);
     put(before, std::move(task));
@@ -585,7 +628,7 @@ bool share_place(store::Draft& draft, const Task& old, const Task& next, model::
   ExpectedVolumes expected{old.expected_volumes,
                            old.awaits_expected_volumes && old.status.state < TaskState::starting};
   expected.add_shared(draft, next, site);
-  expect_volumes(draft, placed, std::move(expected));
+  expect_volumes(draft, placed, std::move(expected), now);
   enroll(draft, placed);
   draft.put(std::move(placed));
   Task leaving = old;

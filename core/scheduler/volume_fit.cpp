@@ -10,7 +10,6 @@
 #include "core/rules/constraint.hpp"
 #include "core/rules/volume_steps.hpp"
 #include "core/scheduler/volume_nodes.hpp"
-#include "core/store/volume_records.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::scheduler {
@@ -85,7 +84,7 @@ Status narrow(const store::View& view, const Task& task, VolumeUse use, const Cl
   for (const model::VolumeUser& user : there.users) {
     const bool conflicts = model::uses_conflict(spec.sharing, use, user.use);
     must_end |= conflicts;
-    const auto lease = user.is_lease() ? view.get(model::VolumeLeaseId{user.id.bits}) : nullptr;
+    const auto lease = user.is_lease() ? view.get(model::OperationId{user.id.bits}) : nullptr;
     if (lease && conflicts) return wait_because(spec.name, "is leased for " + lease->purpose);
     if (!conflicts && !spec.is_for_one_node()) continue;
     const store::Row<Task> other = store::live_task(view, user);
@@ -214,65 +213,97 @@ Result<VolumeFit> with_group(const store::View& view, const Task& task, uint32_t
 // empty cluster volume.
 Status check_no_local_data(const store::View& view, const Task& task, const std::string& name,
                            const std::string& driver) {
-  store::Row<model::VolumeClaim> found;
-  view.each<model::VolumeClaim>([&](const store::Row<model::VolumeClaim>& claim) {
-    if (claim->volume != name || claim->service != task.service_name) return;
-    const auto record = view.get(model::record_id(claim->node, name));
-    if (!record || !record->driver || record->driver->name != driver) found = claim;
-  });
+  data::DataRow found;
+  for (const data::ClaimRow& claim : view.tagged<model::VolumeClaim>(store::claim_tag(name))) {
+    const data::DataRow row = data::of(view, *claim);
+    if (claim->service == task.service_name && (!row->driver || row->driver->name != driver))
+      found = row;
+  }
   if (!found) return {};
   return wait_because(name, "was a local volume on " + found->hostname +
                                 ", and a new driver doesn't bring its data along: "
                                 "give the new volume another name, and restore a backup into it");
 }
 
-// If a backup, restore or move has reserved one of the task's local volumes on some node (a
-// VolumeLease), adds that node to `fit.barred` and returns an error, so that the task waits until
-// the lease ends. There is no error if the task must run on a different node anyway, because its
-// data is there or it is a global service's task for that node.
-Status heed_leases(const store::View& view, const Task& task, VolumeFit& fit) {
+// Bars the nodes on which an operation has one of the task's local volumes to itself. Fails, so that the task
+// waits, unless it must run on another node anyway, because its data is there or it is that node's global task.
+Status heed_operations(const store::View& view, const Task& task, VolumeFit& fit) {
   Status free;
-  view.each<model::VolumeLease>([&](const store::Row<model::VolumeLease>& lease) {
-    if (lease->cluster_volume || !lease->excludes_tasks()) return;
+  view.each<model::Operation>([&](const store::Row<model::Operation>& operation) {
+    if (operation->cluster_volume || operation->lasting || !operation->excludes_tasks()) return;
     Task there = task;
-    there.node = lease->node;
-    for (const std::string& name : lease->volumes) {
-      if (!store::mounts_volume(view, there, name)) continue;
-      fit.barred.insert(lease->node);
+    there.node = operation->node;
+    for (const std::string& name : operation->volumes) {
+      if (!data::mounts_volume(view, there, name)) continue;
+      fit.barred.insert(operation->node);
+      if (operation->to) fit.barred.insert(operation->to);
       const std::optional<VolumeNode> volume_node = volume_node_of(view, task);
       const model::NodeId own =
           volume_node && volume_node->node ? volume_node->node->id : task.slot.node;
-      if (!own || own == lease->node) free = wait_because(name, "is leased for " + lease->purpose);
+      if (!own || own == operation->node || own == operation->to)
+        free = fail(kHeldByOperation, "volume " + name + " is leased for " + operation->purpose);
     }
   });
   return free;
 }
 
-// A standby copy has its volume's name, and can't be mounted.
+// A copy has its data's name, and can't be mounted.
 void bar_nodes_with_copies(const store::View& view, const Task& task, VolumeFit& fit) {
-  if (!view.first<model::Standby>([](const auto&) { return true; })) return;
   Task unpinned = task;
   unpinned.slot.node = {};
-  for (const std::string& name : store::slot_volumes(view, unpinned))
-    fit.barred.merge(store::nodes_with_copy(view, name));
+  for (const std::string& name : data::slot_volumes(view, unpinned)) {
+    for (const auto& [node, copy] : data::copies_in_the_way(view, name)) {
+      fit.barred.insert(node);
+      if (copy.state == model::DataCopy::State::spare &&
+          (!task.slot.node || task.slot.node == node))
+        fit.advice = fmt::format(
+            "; a move has left a spare copy of {0} on {1}, which "
+            "`skep --node {1} volume rm {0}` deletes",
+            name, copy.hostname);
+    }
+  }
+}
+
+// No claim can be written until all managers are upgraded. Meanwhile a replica that would need a new one
+// stays on the node of its last task, or waits if it has had none.
+Status heed_upgrade(const store::View& view, const Task& task, VolumeFit& fit) {
+  if (data::is_migrated(view) ||
+      model::volume_policy(*view.spec_of(*view.service(task.service))) == model::VolumePolicy::move)
+    return {};
+  for (const std::string& name : data::slot_volumes(view, task)) {
+    if (view.get(model::claim_id(task, name)) || store::volume_named(view, name) ||
+        std::ranges::any_of(data::named(view, name),
+                            [](const auto& row) { return row->shared || row->reported_shared; }))
+      continue;
+    store::Row<Task> last;
+    view.each_task_of_slot(task.service, task.slot, [&](const store::Row<Task>& other) {
+      if (other->node && (!last || last->meta.created_at < other->meta.created_at)) last = other;
+    });
+    const auto waits =
+        wait_because(name, "gets a new node only once the upgrade to 1.1 is finished");
+    if (!last) return waits;
+    fit.only = last->node;
+    fit.why_only = waits.value().message;
+  }
+  return {};
 }
 
 // Fails if a restore has begun to replace a volume of `task`, and hasn't finished. `fit` has the
 // cluster volumes that were chosen for the task.
 Status heed_restores(const store::View& view, const Task& task, const VolumeFit& fit) {
-  const auto blocks = [&](const model::VolumeLease& lease) {
+  const auto blocks = [&](const model::Operation& lease) {
     if (!lease.lasting) return false;
     Task placed = task;
     placed.volumes = fit.volumes;
     if (task.slot.node || !model::has_volume_named_by_node(task, *view.spec_of(task)))
-      return store::mounts_any_volume(view, placed, lease.volumes);
+      return data::mounts_any_volume(view, placed, lease.volumes);
     const auto mounts_on = [&](const model::Node& node) {
       placed.node = node.id;
-      return store::mounts_any_volume(view, placed, lease.volumes);
+      return data::mounts_any_volume(view, placed, lease.volumes);
     };
     return view.first<model::Node>(mounts_on) != nullptr;
   };
-  if (!view.first<model::VolumeLease>(blocks)) return {};
+  if (!view.first<model::Operation>(blocks)) return {};
   return fail(ErrorKind::busy, "the restore of its volumes is unfinished; see `skep status`");
 }
 
@@ -284,7 +315,8 @@ Result<VolumeFit> VolumeChooser::fit(const Task& task) {
   VolumeFit fit;
   if (mounts.empty() && !model::keeps_anonymous_volumes(spec->labels)) return fit;
   fit.only = task.slot.node;
-  SKEP_TRY(heed_leases(draft_, task, fit));
+  SKEP_TRY(heed_operations(draft_, task, fit));
+  SKEP_TRY(heed_upgrade(draft_, task, fit));
   bar_nodes_with_copies(draft_, task, fit);
   for (uint32_t index = 0; index < mounts.size(); ++index) {
     const model::Mount& mount = mounts[index];
@@ -375,7 +407,7 @@ bool must_stop_for_volume(const store::View& view, const Task& task) {
     for (const VolumeAttachment& attachment : volume->attachments) {
       for (const model::VolumeUser& user : attachment.users) {
         if (user.id == task.id && is_displaced(*volume, attachment, user)) return true;
-        const auto lease = user.is_lease() ? view.get(model::VolumeLeaseId{user.id.bits}) : nullptr;
+        const auto lease = user.is_lease() ? view.get(model::OperationId{user.id.bits}) : nullptr;
         if (lease && lease->excludes_tasks()) return true;
       }
     }

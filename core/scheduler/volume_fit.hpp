@@ -1,5 +1,5 @@
 // Chooses a task's cluster volumes, and works out on which nodes the task can run, given those
-// volumes and any volume leases.
+// volumes, the operations on its data, and the copies of other data.
 //
 // A task that is being stopped doesn't count as using its volume, so its successor is placed and
 // pulls its image meanwhile. That is safe, because the successor starts only when
@@ -20,15 +20,19 @@ namespace skep::scheduler {
 struct VolumeFit {
   std::vector<model::TaskVolume> volumes;
   std::set<std::string> drivers;   // the drivers that the node needs
-  std::set<model::NodeId> barred;  // nodes that are fenced or have a volume lease
+  std::set<model::NodeId> barred;  // nodes that are fenced, or where a volume's name is taken
   model::NodeId only;              // the only node that may take the task; none: any node
   std::string why_only;            // a sentence, if a volume is the reason
   model::NodeId preferred;         // a node that has one of the volumes already
   size_t users = 0;                // the count of volume users; a placement copies them all
   std::vector<store::Row<model::ClusterVolume>> zoned{};  // those that only some nodes can reach
+  std::string advice{};  // ends the sentence for a task that no node takes
 
-  bool is_empty() const { return volumes.empty() && barred.empty(); }
+  bool is_empty() const { return volumes.empty() && barred.empty() && why_only.empty(); }
 };
+
+// The kind of VolumeChooser::fit()'s error if the task only waits for an operation on its data to end.
+inline constexpr ErrorKind kHeldByOperation = ErrorKind::precondition;
 
 // Chooses cluster volumes for tasks. It caches which volume drivers the nodes have, so no Node in
 // `draft` may change during the chooser's lifetime. `draft` must outlive the chooser.

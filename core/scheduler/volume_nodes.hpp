@@ -11,16 +11,17 @@
 #include <optional>
 #include <string>
 
-#include "core/rules/local_volumes.hpp"
+#include "core/data/where.hpp"
 #include "core/scheduler/filters.hpp"
 #include "core/store/budget.hpp"
 
 namespace skep::scheduler {
 
 struct VolumeNode {
-  store::Row<model::VolumeClaim> claim;  // of the task's first volume that has one
-  store::Row<model::VolumeClaim> apart;  // of a volume on another node; usually null
-  store::Row<model::Node> node;          // null: it was removed
+  skep::data::DataRow data;      // of the task's first volume that has any
+  skep::data::DataRow apart;     // of a volume on another node; usually null
+  store::Row<model::Node> node;  // null: it was removed
+  std::string service{};         // whose replica has the data; empty if several share it
   // `policy` and `grace_label` come from the service's current labels, not from the task's spec. So
   // changing a label also affects a task that is already waiting for the node that has its local
   // volumes.
@@ -31,21 +32,17 @@ struct VolumeNode {
   bool is_split() const { return apart && policy == model::VolumePolicy::pin; }
 };
 
-// `claim` records which node has a local volume. Returns that node or, if it has left the cluster,
-// a node that joined later under the same host name. Returns null if the recorded node was removed
-// and not replaced.
-store::Row<model::Node> node_of(const store::View& view, const model::VolumeClaim& claim);
-
 // The node that has the task's local volumes; nullopt if the task's slot has never used any of
 // them.
 std::optional<VolumeNode> volume_node_of(const store::View& view, const model::Task& task);
 
-// Lets a renamed service find its data when the task's slot has no volumes on any node yet. `claim`
-// records on which node another service used one of these volumes. If that service was removed,
-// returns that node. The two services may also be unrelated, so this returns nullopt if the node
-// has left the cluster, or if the task's constraints rule the node out.
+// Lets a renamed service find its data when the task's slot has no volumes on any node yet: that which a
+// former user had under the name `volume`, or which an administrator has filled. The two may also be
+// unrelated, so this returns nullopt if that node has left the cluster, or if the task's constraints rule it out.
+// Before all that, a first replica and its service's one-off commands follow whichever of them was placed first.
 std::optional<VolumeNode> inherited_volume_node(const store::View& view, const model::Task& task,
-                                                const Demand& demand, model::VolumeClaim claim);
+                                                const Demand& demand, const std::string& volume,
+                                                store::Budget& budget);
 
 // If the node that has a task's volumes can't run the task now, a task with the volume policy
 // `move` may wait a while for that node. Returns the time at which the task stops waiting and may
@@ -62,17 +59,12 @@ std::string wait_reason(const store::View& view, const VolumeNode& volume_node,
 // Says why a task waits for `node`, such as "it is down". For an active node, that is `refusal`.
 std::string obstacle_at(const store::Row<model::Node>& node, const std::string& refusal);
 
-// Returns the claim on `volume` of the task's slot. If the slot has none, returns the newest claim
-// on `volume` by another service's slot with the same number, or else null.
-store::Row<model::VolumeClaim> nearest_claim(const store::View& view, const model::Task& task,
-                                             const std::string& volume, store::Budget& budget);
+// The data of data::nearest_claim(), or null.
+data::DataRow nearest_data(const store::View& view, const model::Task& task,
+                           const std::string& volume, store::Budget& budget);
 
-// If an administrator has filled the local volume `volume` on exactly one node, returns a claim of
-// no service on it. Otherwise returns null.
-store::Row<model::VolumeClaim> claim_on_filled(const store::View& view, const std::string& volume);
-
-// Whether the task may be waiting for this local volume to appear on its node. That happens on a
-// replacement machine: a new node with the host name of the node that had the volume.
+// Whether the task may be waiting for this local volume to appear on its node. That happens on
+// the heir of the node that had it (core/data/adopt.hpp).
 bool may_await_volume(const model::Task& task, const std::string& volume);
 
 // The local volumes that the task shares with other tasks. Whether the service shares volumes at

@@ -9,6 +9,7 @@
 
 #include "core/base/text.hpp"
 #include "core/base/time_text.hpp"
+#include "core/data/where.hpp"
 #include "core/orchestrator/modes.hpp"
 #include "core/orchestrator/restart.hpp"
 #include "core/orchestrator/versions.hpp"
@@ -17,7 +18,6 @@
 #include "core/rules/modes.hpp"
 #include "core/rules/networks.hpp"
 #include "core/rules/project_folders.hpp"
-#include "core/store/volume_records.hpp"
 #include "core/store/volumes.hpp"
 #include "core/update/match.hpp"
 
@@ -314,9 +314,8 @@ std::map<std::string, Reason> schedule_problems(const model::Service& service,
 
 // A node that is lost may not have reported a folder's first write before the replica has left. If the
 // replica can't go back, as when it has written elsewhere too, returns that folder's record. Else null.
-store::Row<model::VolumeRecord> abandoned_folder(const store::View& view,
-                                                 const model::Service& service,
-                                                 const model::ServiceSpec& spec) {
+store::Row<model::Data> abandoned_folder(const store::View& view, const model::Service& service,
+                                         const model::ServiceSpec& spec) {
   if (model::volume_policy(spec) == model::VolumePolicy::move) return nullptr;
   for (const model::Mount& mount : spec.task.container.mounts) {
     if (!model::is_observed(mount)) continue;
@@ -330,9 +329,9 @@ store::Row<model::VolumeRecord> abandoned_folder(const store::View& view,
     const auto is_of_running_replica = [&](const model::ServiceMount& user) {
       return user.service == service.name && slots.contains(user.slot);
     };
-    for (const store::Row<model::VolumeRecord>& record : store::records_named(view, mount.source)) {
+    for (const store::Row<model::Data>& record : data::named(view, mount.source)) {
       if (!nodes.contains(record->node) && !record->unwritten &&
-          record->state == model::VolumeRecord::State::confirmed &&
+          record->state == model::Data::State::live &&
           std::ranges::any_of(record->mounts, is_of_running_replica))
         return record;
     }
@@ -464,7 +463,7 @@ std::vector<Problem> problems_of(const store::View& view, const model::Service& 
     add(Level::critical, Check::services, service.name + " runs nowhere",
         lack_of_nodes(view, *spec));
   }
-  if (const store::Row<model::VolumeRecord> folder = abandoned_folder(view, service, *spec)) {
+  if (const store::Row<model::Data> folder = abandoned_folder(view, service, *spec)) {
     add(Level::warning, Check::services,
         service.name + " runs without the files that it wrote on " + folder->hostname,
         {fmt::format(

@@ -78,13 +78,11 @@ void ClockStep::move(TableOf<model::Node>& nodes) const {
   });
 }
 
-void ClockStep::move(TableOf<model::VolumeClaim>& claims) const {
-  move_times(claims, [this](auto& claim, auto set) {
-    for (auto* time : {&claim.meta.created_at, &claim.meta.updated_at}) set(*time, timer(*time));
-  });
+void ClockStep::move(TableOf<model::Data>& all) const {
+  move_times(all, [this](auto& data, auto set) { set(data.since, timer(data.since)); });
 }
 
-void ClockStep::move(TableOf<model::VolumeLease>& holds) const {
+void ClockStep::move(TableOf<model::Operation>& holds) const {
   move_times(holds, [this](auto& hold, auto set) { set(hold.expires_at, timer(hold.expires_at)); });
 }
 

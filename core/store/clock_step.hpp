@@ -35,8 +35,8 @@ struct ClockStep {
   void move(TableOf<model::Task>& tasks) const;
   void move(TableOf<model::Service>& services) const;
   void move(TableOf<model::Node>& nodes) const;
-  void move(TableOf<model::VolumeClaim>& claims) const;
-  void move(TableOf<model::VolumeLease>& holds) const;
+  void move(TableOf<model::Data>& all) const;
+  void move(TableOf<model::Operation>& holds) const;
   void move(TableOf<model::Standby>& standbys) const;
   void move(Table<uint64_t, Row<AnsweredRequest>>& answers) const;
   // Other tables stay unchanged, because no logic depends on their timestamps.

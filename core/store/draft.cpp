@@ -78,6 +78,25 @@ void Draft::answer(model::RequestId id, Result<std::string> outcome) {
   answers_.push_back(std::move(answer));
 }
 
+void Draft::repeat_changes_of(Draft& scratch) {
+  for (const RowChange& row : scratch.take_journal()) {
+    std::visit(
+        [&]<class T>(const Replaced<T>& one) {
+          if (!one.after) return erase_data(one.before->id);
+          if constexpr (std::is_same_v<T, model::Service>) {
+            const model::SpecKey key{one.after->id, one.after->spec_version};
+            if (!spec(key)) put_spec(key, *scratch.spec(key));
+          }
+          if constexpr (kIsAboutData<T>) {
+            put_data(*one.after);
+          } else {
+            put(*one.after);
+          }
+        },
+        row);
+  }
+}
+
 std::vector<RowChange> Draft::take_journal() {
   journal_answered_ = 0;
   return std::exchange(journal_, {});

@@ -69,6 +69,10 @@ class Overlays : public Rows... {
 };
 using DraftOfObjectTypes = OfEachObjectType<Overlays, DraftRows>;
 
+template <class T>
+inline constexpr bool kIsAboutData =
+    std::is_same_v<T, model::Data> || std::is_same_v<T, model::VolumeClaim>;
+
 class Draft final : public View, private DraftOfObjectTypes {
  public:
   explicit Draft(const View& base)
@@ -76,13 +80,27 @@ class Draft final : public View, private DraftOfObjectTypes {
 
   // Adds the row, or replaces the row with the same id. Does nothing if the two are equal.
   template <class T>
-  void put(T row);
+  void put(T row) {
+    static_assert(!kIsAboutData<T>, "see core/data/changes.hpp");
+    put_data(std::move(row));
+  }
   void put(model::Cluster row);  // replaces the single cluster row
   // Adds a spec version. Call it before put() of the service that refers to it.
   void put_spec(const model::SpecKey& key, model::ServiceSpec spec);
   // Erases the row with this id, if it exists.
   template <class Id>
-  void erase(Id id);
+  void erase(Id id) {
+    static_assert(!kIsAboutData<ObjectTypeOf<Id>>, "see core/data/changes.hpp");
+    erase_data(id);
+  }
+  // The same for data and claims. `./dev tidy` lets only core/data/changes.cpp call these.
+  template <class T>
+  void put_data(T row);
+  template <class Id>
+  void erase_data(Id id);
+
+  // Makes the changes that are in the journal of `scratch`, which is a draft on top of this one.
+  void repeat_changes_of(Draft& scratch);
 
   // Records the outcome of request `id`. Call it right after the request has made its changes.
   // Requires: it was not answered before; the outcome is at most kAnswerBytesMax.
@@ -169,7 +187,7 @@ class Draft final : public View, private DraftOfObjectTypes {
 };
 
 template <class T>
-void Draft::put(T row) {
+void Draft::put_data(T row) {
   Row<T> before = get(row.id);
   if (before && *before == row) return;
   const IdOf<T> id = row.id;
@@ -185,7 +203,7 @@ void Draft::put(T row) {
 }
 
 template <class Id>
-void Draft::erase(Id id) {
+void Draft::erase_data(Id id) {
   if (auto before = get(id)) change<ObjectTypeOf<Id>>(id, std::move(before), nullptr);
 }
 

@@ -20,10 +20,11 @@
 
 #include "core/model/certificate.hpp"
 #include "core/model/cluster_volume.hpp"
+#include "core/model/data.hpp"
 #include "core/model/objects.hpp"
+#include "core/model/operation.hpp"
 #include "core/model/stack.hpp"
 #include "core/model/standby.hpp"
-#include "core/model/volume_record.hpp"
 
 namespace skep::proto {
 class Certificate;
@@ -39,8 +40,8 @@ class StackRevision;
 class Standby;
 class Task;
 class VolumeClaim;
-class VolumeLease;
-class VolumeRecord;
+class Operation;
+class Data;
 }  // namespace skep::proto
 
 namespace skep::store {
@@ -57,11 +58,11 @@ enum class Kind : uint8_t {
   secret = 8,
   volume_claim = 9,
   volume = 10,
-  volume_lease = 11,
+  operation = 11,
   stack_revision = 12,
   removed_node = 13,
   certificate = 14,
-  volume_record = 15,
+  data = 15,
   standby = 16,
 };
 
@@ -133,7 +134,7 @@ template <>
 struct ObjectType<model::VolumeClaim> : StoredAs<Kind::volume_claim, proto::VolumeClaim> {};
 
 template <>
-struct ObjectType<model::VolumeRecord> : StoredAs<Kind::volume_record, proto::VolumeRecord> {};
+struct ObjectType<model::Data> : StoredAs<Kind::data, proto::Data> {};
 
 template <>
 struct ObjectType<model::Standby> : StoredAs<Kind::standby, proto::Standby> {};
@@ -147,7 +148,7 @@ struct ObjectType<model::ClusterVolume> : StoredAs<Kind::volume, proto::ClusterV
 };
 
 template <>
-struct ObjectType<model::VolumeLease> : StoredAs<Kind::volume_lease, proto::VolumeLease> {};
+struct ObjectType<model::Operation> : StoredAs<Kind::operation, proto::Operation> {};
 
 template <>
 struct ObjectType<model::StackRevision> : StoredAs<Kind::stack_revision, proto::StackRevision> {};
@@ -166,7 +167,7 @@ struct ObjectTypeList {};
 using ObjectTypes =
     ObjectTypeList<model::Cluster, model::Network, model::Config, model::Secret, model::Certificate,
                    model::Node, model::RemovedNode, model::Service, model::StackRevision,
-                   model::VolumeRecord, model::VolumeClaim, model::VolumeLease, model::Standby,
+                   model::Data, model::VolumeClaim, model::Operation, model::Standby,
                    model::ClusterVolume, model::Task>;
 
 template <class T>

@@ -24,8 +24,8 @@ struct Visibility {
     return std::ranges::any_of(whole->specs_of(id), [&](auto& spec) { return has(spec->owner); });
   }
   bool has_volume(model::NodeId node, const std::string& name) const {
-    const Row<model::VolumeRecord> record = whole->get(model::record_id(node, name));
-    return record && shows(*record);
+    return std::ranges::any_of(whole->tagged<model::Data>(place_tag(node, name)),
+                               [&](const auto& row) { return !row->is_removed() && shows(*row); });
   }
 
   bool shows(const auto&) const { return false; }
@@ -42,16 +42,18 @@ struct Visibility {
   }
   bool shows(const model::ClusterVolume& row) const { return is_granted("volume", row.spec.name); }
   // A stack can have a volume of any name only by a grant, which may have been revoked since.
-  bool shows(const model::VolumeRecord& row) const {
+  bool shows(const model::Data& row) const {
     return has(row.owner) &&
            (row.name.starts_with(row.owner + "_") || is_granted("volume", row.name));
   }
   bool shows(const model::VolumeClaim& row) const {
     const Row<model::Service> service = whole->service_by_name(row.service);
-    return service ? shows(*service) : has_volume(row.node, row.volume);
+    if (service) return shows(*service);
+    const Row<model::Data> data = whole->get(row.data);
+    return data && shows(*data);
   }
   bool shows(const model::Standby& row) const { return has_volume(row.node, row.name); }
-  bool shows(const model::VolumeLease& row) const {
+  bool shows(const model::Operation& row) const {
     return row.node && std::ranges::all_of(row.volumes, [&](const std::string& name) {
              return has_volume(row.node, name);
            });

@@ -50,6 +50,30 @@ std::string claim_tag(const std::string& volume, uint64_t slot) {
   return "slot " + std::to_string(slot) + " " + volume;
 }
 
+std::string claim_tag(model::DataId data) {
+  return "data " + data.str();
+}
+
+std::string place_tag(model::NodeId node, const std::string& name) {
+  return "place " + node.str() + " " + name;
+}
+
+std::string heir_tag(model::NodeId node, const std::string& name) {
+  return "heir " + node.str() + " " + name;
+}
+
+std::string data_node_tag(model::NodeId node) {
+  return "node " + node.str();
+}
+
+std::string data_host_tag(std::string_view hostname) {
+  return "machine " + model::lower_case(hostname);
+}
+
+std::string copies_tag(const std::string& name) {
+  return "copies " + name;
+}
+
 std::string mounted_by_tag(const std::string& service) {
   return "mounted " + service;
 }
@@ -143,21 +167,25 @@ Tags tags_of(const View&, const model::Certificate& certificate) {
 }
 
 Tags tags_of(const View&, const model::VolumeClaim& claim) {
-  return {claim_tag(claim.volume), claim_tag(claim.volume, claim.slot)};
+  return {claim_tag(claim.volume), claim_tag(claim.volume, claim.slot), claim_tag(claim.data)};
 }
 
-Tags tags_of(const View&, const model::VolumeRecord& record) {
-  Tags tags = {name_tag(record.name)};
-  for (const model::ServiceMount& mount : record.mounts) {
+Tags tags_of(const View&, const model::Data& data) {
+  Tags tags = {name_tag(data.name), place_tag(data.node, data.name), data_node_tag(data.node),
+               data_host_tag(data.hostname)};
+  if (data.heir)
+    tags.insert(tags.end(), {data_node_tag(data.heir), heir_tag(data.heir, data.name)});
+  if (!data.copies.empty()) tags.push_back(copies_tag(data.name));
+  for (const model::DataCopy& copy : data.copies) tags.push_back(data_node_tag(copy.node));
+  for (const model::ServiceMount& mount : data.mounts) {
     tags.push_back(mounted_by_tag(mount.service));
-    if (mount.source.empty())
-      tags.push_back(mounted_by_tag(mount.service, mount.slot, record.node));
+    if (mount.source.empty()) tags.push_back(mounted_by_tag(mount.service, mount.slot, data.node));
   }
   return tags;
 }
 
 Tags tags_of(const View&, const model::Standby& standby) {
-  Tags tags = {name_tag(standby.name)};
+  Tags tags = {name_tag(standby.name), claim_tag(standby.data)};
   for (const std::string& service : standby.services) tags.push_back(mounted_by_tag(service));
   return tags;
 }

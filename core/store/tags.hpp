@@ -49,13 +49,20 @@ std::string port_tag(model::Port port);
 std::string fixed_address_tag(const std::string& network, const std::string& address);
 // Returns the index key for finding the services whose specs ask for this tie.
 std::string tie_tag(const model::Tie& tie);
-// These return the index keys for finding the claims on a local volume: all of them, or those of
-// the slots with one number.
+// These return the index keys for finding claims: all under a volume's name, those of the slots with one
+// number, or those on one body of data.
 std::string claim_tag(const std::string& volume);
 std::string claim_tag(const std::string& volume, uint64_t slot);
-// These return the index keys for finding the records of volumes that a service has mounted: all of
-// them, or the anonymous ones of one slot on one node. Records have a name_tag() too.
-// Standbys have both.
+std::string claim_tag(model::DataId data);
+// These return the index keys for finding data: by its main copy; by its heir; by a node that has any copy or
+// is its heir; by the host name of its main copy; and by its name if it has other copies. It has a name_tag() too.
+std::string place_tag(model::NodeId node, const std::string& name);
+std::string heir_tag(model::NodeId node, const std::string& name);
+std::string data_node_tag(model::NodeId node);
+std::string data_host_tag(std::string_view hostname);
+std::string copies_tag(const std::string& name);
+// These return the index keys for finding the data that a service has mounted: all of it, or the anonymous
+// volumes of one slot on one node. Standbys have the first, a name_tag() and the claim_tag() of their data.
 std::string mounted_by_tag(const std::string& service);
 std::string mounted_by_tag(const std::string& service, uint64_t slot, model::NodeId node);
 
@@ -87,7 +94,7 @@ Tags tags_of(const View& view, const model::Network& network);
 Tags tags_of(const View& view, const model::StackRevision& revision);
 Tags tags_of(const View& view, const model::Certificate& certificate);
 Tags tags_of(const View& view, const model::VolumeClaim& claim);
-Tags tags_of(const View& view, const model::VolumeRecord& record);
+Tags tags_of(const View& view, const model::Data& data);
 Tags tags_of(const View& view, const model::Standby& standby);
 template <class T>
 Tags tags_of(const View&, [[maybe_unused]] const T& row) {

@@ -5,11 +5,11 @@
 
 #include <algorithm>
 
+#include "core/data/where.hpp"
 #include "core/rules/constraint.hpp"
 #include "core/rules/features.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/scheduler/tunnels.hpp"
-#include "core/store/volume_records.hpp"
 
 namespace skep::update {
 namespace {
@@ -56,7 +56,7 @@ bool must_move_for_ports(const store::View& view, const model::Service& service,
   if (service.ports.empty() || !node || scheduler::missing_for_ingress(view, *node).empty())
     return false;
   const auto holds_data = [&](const model::Mount& mount) {
-    return store::may_be_local(view, mount) ||
+    return data::may_be_local(view, mount) ||
            (mount.type == model::MountType::bind && !mount.read_only);
   };
   return !task.slot.node && task.status.anonymous_volumes.empty() &&

@@ -6,13 +6,13 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/data/where.hpp"
 #include "core/orchestrator/reconcile.hpp"
 #include "core/orchestrator/restart.hpp"
 #include "core/orchestrator/versions.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/scheduler/scheduler.hpp"
 #include "core/scheduler/volume_nodes.hpp"
-#include "core/store/volume_records.hpp"
 
 namespace skep::update {
 namespace {
@@ -83,7 +83,7 @@ PassContext::PassContext(store::Draft& on, model::ServiceId id, model::WallTime 
   // even once the rollback has completed, because some slots may still have their old task.
   config = (model::is_rollback(*service) ? spec->rollback : spec->update)
                .value_or(model::UpdateConfig{});
-  if (model::must_stop_first(*spec, store::local_in(on))) config.order = UpdateOrder::stop_first;
+  if (model::must_stop_first(*spec, data::local_in(on))) config.order = UpdateOrder::stop_first;
 }
 
 SlotUpdate::SlotUpdate(PassContext& pass, model::Slot slot) : pass_(pass), draft_(pass.draft) {

@@ -354,6 +354,7 @@ class NodeAgent final : public Agent {
     node.shared_drivers = node_.volumes.driver_set().shared_drivers();
     node.standalone_volumes = node_.volumes.plugin_volumes_of(
         [this](const std::string& id) { return standalone_.contains(id); });
+    node.removed_volumes = node_.volumes.removed();
     node.low_on_disk = collector_.full();
     if (node.low_on_disk) node.error = "the disk that holds the images is full";
     node.takes_no_tasks = out_of_space_;

@@ -38,8 +38,16 @@ static void from_json(const nlohmann::json& in, WallTime& at) {
 }
 SKEP_STORED_FIELDS(Cidr, address.bits, prefix)
 SKEP_STORED_FIELDS(VolumeMark, standby, epoch, role)
+SKEP_STORED_FIELDS(DataId, bits.high, bits.low)
+SKEP_STORED_FIELDS(RemovedVolume, name, id)
 
 }  // namespace skep::model
+
+namespace skep::data {
+
+SKEP_STORED_FIELDS(Mark, id, epoch, state, former)
+
+}  // namespace skep::data
 
 namespace skep::health {
 
@@ -75,7 +83,7 @@ NLOHMANN_JSON_SERIALIZE_ENUM(VolumeStage, {{VolumeStage::intended, "intended"},
                                            {VolumeStage::made, "made"},
                                            {VolumeStage::leaving, "leaving"}})
 SKEP_STORED_FIELDS(StoredVolume, driver, options, labels, created_at, stage, handle, path, owner,
-                   holders, stopped, cluster, created_for_task_on, mark)
+                   holders, stopped, cluster, created_for_task_on, mark, data)
 
 namespace {
 
@@ -92,9 +100,12 @@ constexpr const char* kVfs = "unix-excl";
 constexpr const char* kDbSettings =
     "PRAGMA busy_timeout=2000;"  // in ms; a dying daemon may still hold the file
     "PRAGMA journal_mode=WAL; PRAGMA synchronous=NORMAL; PRAGMA wal_autocheckpoint=0;";
-constexpr uint64_t kDbFormat = 3;
+constexpr uint64_t kDbFormat = 4;
+// The same tables without the marks of core/data/marks.hpp. Such a file keeps its number until it gets its
+// first mark, so that the node can go back to the old version while the new features are off.
+constexpr uint64_t kUnmarkedFormat = 3;
 constexpr const char* kSchema =
-    "BEGIN; PRAGMA user_version=3;"
+    "BEGIN; PRAGMA user_version=4;"
     "CREATE TABLE IF NOT EXISTS task(id TEXT PRIMARY KEY, task BLOB NOT NULL, spec BLOB NOT NULL,"
     " status BLOB NOT NULL, more TEXT NOT NULL) WITHOUT ROWID;"
     "CREATE TABLE IF NOT EXISTS standalone(id TEXT PRIMARY KEY, spec BLOB NOT NULL, more TEXT NOT "
@@ -111,12 +122,6 @@ constexpr int64_t kGenerationBlock = 1 << 20;
 // Disk space preallocated for the WAL. It is enough for 2,000 writes, so that a node with a full
 // disk can still stop its tasks and release its volumes.
 constexpr off_t kReservedLogBytes = 8 << 20;
-
-Status set_up_database(storage::Connection& connection) {
-  SKEP_TRY(connection.execute(kDbSettings));
-  SKEP_TRY_ASSIGN(const bool is_new, connection.needs_schema(kDbFormat));
-  return is_new ? connection.execute(kSchema) : Status();
-}
 
 template <class Message, class Value>
 std::string encoded(const Value& value) {
@@ -234,6 +239,27 @@ Result<std::vector<Row>> read_all(storage::Connection& connection, std::string_v
     if (!row) return fail(database_error(row.error()));
     all.push_back(std::move(*row));
   }
+}
+
+Result<bool> has_unmarked_format(storage::Connection& connection) {
+  SKEP_TRY_ASSIGN(Statement row, connection.prepare("PRAGMA user_version"));
+  SKEP_TRY(row.next());
+  return row.number(0) == kUnmarkedFormat;
+}
+
+Status set_up_database(storage::Connection& connection) {
+  SKEP_TRY(connection.execute(kDbSettings));
+  SKEP_TRY_ASSIGN(const bool is_unmarked, has_unmarked_format(connection));
+  SKEP_TRY_ASSIGN(const bool is_new,
+                  connection.needs_schema(is_unmarked ? kUnmarkedFormat : kDbFormat));
+  return is_new ? connection.execute(kSchema) : Status();
+}
+
+// An older version would mount a volume whatever its mark says.
+Status raise_format(storage::Connection& connection) {
+  SKEP_TRY_ASSIGN(const bool is_unmarked, has_unmarked_format(connection));
+  return is_unmarked ? connection.run("PRAGMA user_version=" + std::to_string(kDbFormat))
+                     : Status();
 }
 
 }  // namespace
@@ -448,7 +474,9 @@ Result<std::vector<StoredVolume>> AgentDb::volumes() {
 }
 
 Status AgentDb::put(const StoredVolume& volume) {
-  return queue_.submit([this, name = volume.name, text = row_text(volume)] {
+  const bool has_mark = volume.data != data::Mark();
+  return queue_.submit([this, has_mark, name = volume.name, text = row_text(volume)]() -> Status {
+    if (has_mark) SKEP_TRY(raise_format(connection_).map_error(database_error));
     return write("INSERT OR REPLACE INTO volume VALUES(?, ?)", Text{name}, Text{text});
   });
 }
@@ -456,6 +484,21 @@ Status AgentDb::put(const StoredVolume& volume) {
 Status AgentDb::remove_volume(const std::string& name) {
   return queue_.submit(
       [this, name] { return write("DELETE FROM volume WHERE name = ?", Text{name}); });
+}
+
+std::vector<model::RemovedVolume> AgentDb::removed_volumes() const {
+  Result<std::map<std::string, std::string>> lists = volume_lists_.load();
+  if (!lists) base::log_warning("agent", lists.error().message);
+  std::vector<model::RemovedVolume> volumes;
+  if (!lists || !read_fields(json::parse((*lists)["removed"], nullptr, false), volumes)) return {};
+  return volumes;
+}
+
+void AgentDb::put_removed_volumes(const std::vector<model::RemovedVolume>& volumes) {
+  warn_on_error(queue_.submit([this, text = row_text(volumes)] {
+    volume_lists_.put("removed", text);
+    return Status();
+  }));
 }
 
 Result<std::set<std::string>> AgentDb::volume_drivers() {
@@ -470,9 +513,9 @@ Status AgentDb::put_volume_driver(const std::string& name) {
 }
 
 // Returns the first line of a row's backup file. The checksum covers the format version, so a file
-// in another format counts as damaged instead of being misread.
+// in another format counts as damaged instead of being misread. These files have no marks.
 static std::string checksum_line(const std::string& id, const std::string& row) {
-  return sha256_hex(std::to_string(kDbFormat) + id + row) + "\n";
+  return sha256_hex(std::to_string(kUnmarkedFormat) + id + row) + "\n";
 }
 
 Result<std::map<std::string, std::string>> RowCopies::load() const {

@@ -25,6 +25,7 @@
 #include <vector>
 
 #include "core/base/result.hpp"
+#include "core/data/marks.hpp"
 #include "core/health/health.hpp"
 #include "core/model/standby.hpp"
 #include "daemon/agent/assignments.hpp"
@@ -120,6 +121,7 @@ struct StoredVolume {
   // person has filled the volume or asked for it.
   std::string created_for_task_on{};
   model::VolumeMark mark{};
+  data::Mark data{};  // use mark_of() and set_mark() of volume_table.hpp
   bool operator==(const StoredVolume&) const = default;
 };
 
@@ -194,6 +196,9 @@ class AgentDb {
   Result<std::vector<StoredVolume>> volumes();
   Status put(const StoredVolume& volume);
   Status remove_volume(const std::string& name);
+  // NodeDescription::removed_volumes. It is only a report, so a failure is logged and loses the list.
+  std::vector<model::RemovedVolume> removed_volumes() const;
+  void put_removed_volumes(const std::vector<model::RemovedVolume>& volumes);
 
   // The names of the volume drivers whose existing volumes were all imported into this database.
   Result<std::set<std::string>> volume_drivers();
@@ -213,6 +218,7 @@ class AgentDb {
   std::string path_;
   RowCopies standalone_copies_{storage::folder_of(path_) + "/records/containers"};
   RowCopies network_copies_{storage::folder_of(path_) + "/records/networks"};
+  RowCopies volume_lists_{storage::folder_of(path_) + "/records/volumes"};
   // The highest revision given to any standalone container. A container is stored both as a row and
   // in a backup file, and the revision tells which of the two is newer.
   uint64_t revision_ = 0;

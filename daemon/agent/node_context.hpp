@@ -80,4 +80,12 @@ std::unique_ptr<ContainerAccess> make_container_access(NodeContext& node);
 // Runs on the loop until it is cancelled. Both arguments outlive the node's background work.
 asio::awaitable<void> watch_for_dead_mounts(NodeContext& node, Containers& containers);
 
+// The result refers to `node`.
+inline HasStopped has_stopped_on(const NodeContext& node) {
+  return [&node](const std::string& holder) {
+    const std::shared_ptr<const Container> container = node.table.get(holder);
+    return container && !container->has_process();
+  };
+}
+
 }  // namespace skep::agent

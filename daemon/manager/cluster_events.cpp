@@ -6,6 +6,7 @@
 #include <fmt/core.h>
 
 #include "core/base/text.hpp"
+#include "core/data/where.hpp"
 #include "core/requests/feature_level.hpp"
 #include "core/rules/files.hpp"
 #include "core/rules/local_volumes.hpp"
@@ -87,18 +88,25 @@ std::optional<ClusterEvent> row_event(const store::Replaced<model::Network>& cha
   return bare_event(change, "network", change.row().id.str(), change.row().spec.name);
 }
 
-// A VolumeClaim records which node holds a service's local volume. It causes an event only when the
-// claim moves to another node.
+bool has_moved(const store::Replaced<model::VolumeClaim>& change) {
+  const auto& [before, after] = change;
+  return before && after && !after->former_hostname.empty() &&
+         (before->former_hostname != after->former_hostname ||
+          before->moved_task != after->moved_task);
+}
+
+// A claim causes an event only when its replica changes nodes.
 std::optional<ClusterEvent> row_event(const store::Replaced<model::VolumeClaim>& change,
-                                      const store::View&) {
-  if (!change.before || !change.after) return std::nullopt;
+                                      const store::View& view) {
+  if (!has_moved(change)) return std::nullopt;
   const model::VolumeClaim& claim = *change.after;
+  const std::string hostname = data::place_of(view, claim).hostname;
   ClusterEvent event = bare_event(change, "volume", claim.volume, claim.volume);
   event.attributes = {{"service", claim.service},
                       {"slot", std::to_string(claim.slot)},
-                      {"node.new", claim.hostname},
+                      {"node.new", hostname},
                       {"node.old", claim.former_hostname},
-                      {"message", model::move_warning(claim)}};
+                      {"message", model::move_warning(claim, hostname)}};
   return event;
 }
 
@@ -251,12 +259,13 @@ std::optional<LogLine> line_of(const store::Replaced<model::Cluster>& change, co
 }
 
 std::optional<LogLine> line_of(const store::Replaced<model::VolumeClaim>& change,
-                               const store::View&) {
-  const auto& [before, after] = change;
-  if (!before || !after) return std::nullopt;
+                               const store::View& view) {
+  if (!has_moved(change)) return std::nullopt;
+  const store::Row<model::VolumeClaim>& after = change.after;
+  const std::string hostname = data::place_of(view, *after).hostname;
   return LogLine{after->moved_task ? LogLevel::warning : LogLevel::info,
                  fmt::format("{}.{} has moved to {}, where {}", after->service, after->slot,
-                             after->hostname, model::move_warning(*after))};
+                             hostname, model::move_warning(*after, hostname))};
 }
 
 std::optional<LogLine> line_of(const store::Replaced<model::ClusterVolume>& change,

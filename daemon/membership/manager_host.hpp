@@ -83,6 +83,7 @@ class ManagerHost {
 
   std::string log_path() const { return data_dir_ / "raft.db"; }
   std::string copy_path() const { return data_dir_ / "raft.copy"; }  // state_copy.hpp
+  std::string before_upgrade_path() const { return data_dir_ / "raft.before-upgrade"; }
   bool has_log() const { return std::filesystem::exists(log_path()); }
   const LogHealth& log_health() const { return log_health_; }
   // Closes the Manager and replaces its raft log with an empty log for the raft id `member`.

@@ -35,16 +35,12 @@ Status write_copy(const std::string& path, uint64_t expected_bytes,
   return file->sync();
 }
 
-}  // namespace
-
-std::function<Status(ArchiveWriter::Sink)> archive_of(const ManagerHost& manager,
-                                                      std::optional<std::string> passphrase,
-                                                      ArchiveWriter::Passphrase kind) {
-  const store::Store& present = *manager.store();
-  const storage::ArchiveManifest manifest{
-      present.cluster()->id, manager->generation(), raft::Index{present.applied_index()},
-      manager->queue().member().raft().term(), base::wall_now()};
-  const auto state = std::make_shared<const store::State>(present.dump());
+std::function<Status(ArchiveWriter::Sink)> archive_of_state(
+    const ManagerHost& manager, raft::Index index, const std::shared_ptr<const store::State>& state,
+    const std::optional<std::string>& passphrase, ArchiveWriter::Passphrase kind) {
+  const storage::ArchiveManifest manifest{manager.store()->cluster()->id, manager->generation(),
+                                          index, manager->queue().member().raft().term(),
+                                          base::wall_now()};
   return [=](ArchiveWriter::Sink sink) -> Status {
     SKEP_TRY_ASSIGN(ArchiveWriter writer,
                     ArchiveWriter::begin(manifest, passphrase, std::move(sink), kind));
@@ -53,9 +49,20 @@ std::function<Status(ArchiveWriter::Sink)> archive_of(const ManagerHost& manager
   };
 }
 
+}  // namespace
+
+std::function<Status(ArchiveWriter::Sink)> archive_of(const ManagerHost& manager,
+                                                      std::optional<std::string> passphrase,
+                                                      ArchiveWriter::Passphrase kind) {
+  const store::Store& present = *manager.store();
+  return archive_of_state(manager, {present.applied_index()},
+                          std::make_shared<const store::State>(present.dump()), passphrase, kind);
+}
+
 asio::awaitable<void> StateCopy::run() {
   while (!stopped_) {
-    const Status updated = co_await update();
+    Status updated = co_await keep_state_before_upgrade();
+    if (updated) updated = co_await update();
     if (!updated) base::log_warning("node", "updating raft.copy: " + updated.error().message);
     const std::chrono::nanoseconds pause =
         updated ? base::until_next(kCopyPoll) : std::chrono::minutes(1);
@@ -75,6 +82,21 @@ bool StateCopy::has_clusters_key() const {
          keyring_.passphrase().value_or("") == manager_.store()->cluster()->unlock_key;
 }
 
+asio::awaitable<Status> StateCopy::keep_state_before_upgrade() {
+  if (!has_clusters_key()) co_return Status();
+  if (auto later = manager_->queue().take_before_upgrade(); later.state)
+    before_upgrade_ = std::move(later);
+  if (!before_upgrade_.state) co_return Status();
+  const std::string path = manager_.before_upgrade_path();
+  const auto archive = archive_of_state(manager_, before_upgrade_.index, before_upgrade_.state,
+                                        keyring_.passphrase(), ArchiveWriter::Passphrase::random);
+  SKEP_CO_TRY_ASSIGN(const bool is_kept, co_await replace(path, 0, archive));
+  if (!is_kept) co_return Status();
+  before_upgrade_ = {};
+  base::log_info("node", "the state from before the upgrade is in " + path);
+  co_return Status();
+}
+
 asio::awaitable<Status> StateCopy::update() {
   if (!has_clusters_key()) co_return Status();
   const std::string path = manager_.copy_path();
@@ -92,12 +114,21 @@ asio::awaitable<Status> StateCopy::update() {
   const auto due = copied_at_ + kCopyPause + std::chrono::seconds(bytes / kCopyBytesPerSecond);
   if (size->has_value() && (index == copied_index_ || base::mono_now() < due)) co_return Status();
 
+  const auto archive =
+      archive_of(manager_, keyring_.passphrase(), ArchiveWriter::Passphrase::random);
+  SKEP_CO_TRY_ASSIGN(const bool is_replaced, co_await replace(path, bytes, archive));
+  if (!is_replaced) co_return Status();
+  copied_index_ = index;
+  copied_at_ = base::mono_now();
+  co_return Status();
+}
+
+asio::awaitable<Result<bool>> StateCopy::replace(
+    std::string path, uint64_t expected_bytes, std::function<Status(ArchiveWriter::Sink)> archive) {
   const uint64_t start = manager_.starts();
   const std::optional<std::string> passphrase = keyring_.passphrase();
   const std::string temporary = path + ".tmp";
-  std::function<Status()> write =
-      std::bind_front(write_copy, temporary, bytes,
-                      archive_of(manager_, passphrase, ArchiveWriter::Passphrase::random));
+  std::function<Status()> write = std::bind_front(write_copy, temporary, expected_bytes, archive);
   if (!disk_) disk_.emplace();
   const Status written = co_await disk_->run(std::move(write));
   if (!written || !has_clusters_key() || manager_.starts() != start ||
@@ -106,24 +137,23 @@ asio::awaitable<Status> StateCopy::update() {
       return storage::machine_files()->remove(temporary);
     };
     SKEP_CO_TRY(co_await disk_->run(std::move(discard)));
-    co_return written;
+    co_return written.map([] { return false; });
   }
   // Freeing the old copy's blocks is slow. Keep it open across the rename, so that they are freed
   // when the disk thread closes it, and not while the event loop waits.
   const auto old = std::make_shared<Result<std::unique_ptr<storage::File>>>();
-  async::DiskQueue::Job replace = [old, temporary, path] {
+  async::DiskQueue::Job rename = [old, temporary, path] {
     const auto files = storage::machine_files();
     *old = files->open(path);
     return files->rename(temporary, path);
   };
-  SKEP_CO_TRY(co_await keyring_.disk().run(std::move(replace)));
-  copied_index_ = index;
-  copied_at_ = base::mono_now();
+  SKEP_CO_TRY(co_await keyring_.disk().run(std::move(rename)));
   std::function<Status()> finish = [old, path] {
     if (*old) (*old)->reset();
     return storage::machine_files()->sync_folder(storage::folder_of(path));
   };
-  co_return co_await disk_->run(std::move(finish));
+  SKEP_CO_TRY(co_await disk_->run(std::move(finish)));
+  co_return true;
 }
 
 }  // namespace skep::membership

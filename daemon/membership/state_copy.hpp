@@ -2,7 +2,8 @@
 //
 // The file has the format of `snapshot save`, and needs none of the raft log's files. In a locked
 // cluster its passphrase is the unlock key. It lacks the latest writes, so only the operator may
-// decide to go back to it (decision 0100). Runs on the loop, and writes on a thread of its own.
+// decide to go back to it (decision 0100). raft.before-upgrade is the same for the state just before
+// the last migration. Runs on the loop, and writes on a thread of its own.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -31,12 +32,18 @@ class StateCopy {
 
  private:
   bool has_clusters_key() const;
+  asio::awaitable<Status> keep_state_before_upgrade();
   asio::awaitable<Status> update();
+  // Returns false, and changes nothing, if the unlock key has changed meanwhile.
+  asio::awaitable<Result<bool>> replace(
+      std::string path, uint64_t expected_bytes,
+      std::function<Status(storage::ArchiveWriter::Sink)> archive);
 
   const Keyring& keyring_;
   const ManagerHost& manager_;
   async::Signal woken_;
-  std::optional<async::BlockingWork> disk_;  // a worker needs no thread
+  std::optional<async::BlockingWork> disk_;       // a worker needs no thread
+  manager::Queue::BeforeUpgrade before_upgrade_;  // until it is on the disk
   uint64_t copied_index_ = 0;
   std::chrono::nanoseconds copied_at_{};
   bool stopped_ = false;

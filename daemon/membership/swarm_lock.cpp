@@ -98,11 +98,13 @@ asio::awaitable<Status> SwarmLock::change_key(LockKey wanted) {
   synced_start_ = 0;
   const bool changes = !keyring_.has_only(wanted);
   if (changes) {
-    // Delete raft.copy, the backup of the cluster's state, because it is encrypted with the old
+    // Delete the copies of the cluster's state, because they are encrypted with the old
     // unlock key. The class StateCopy will write a new backup.
-    async::DiskQueue::Job remove_copy = [path = manager_.copy_path()]() -> Status {
-      SKEP_TRY(storage::machine_files()->remove(path));
-      return storage::machine_files()->remove(path + ".tmp");
+    async::DiskQueue::Job remove_copy = [copy = manager_.copy_path(),
+                                         older = manager_.before_upgrade_path()]() -> Status {
+      for (const std::string& path : {copy, copy + ".tmp", older, older + ".tmp"})
+        SKEP_TRY(storage::machine_files()->remove(path));
+      return {};
     };
     SKEP_CO_TRY(co_await keyring_.disk().run(std::move(remove_copy)));
     if (is_obsolete()) co_return Status{};

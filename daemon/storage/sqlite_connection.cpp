@@ -125,7 +125,7 @@ Result<bool> Connection::needs_schema(uint64_t format) {
   const bool is_empty = row.number(0) == 0;
   if (is_empty || row.number(1) == format) return is_empty;
   return fail(ErrorKind::unimplemented,
-              fmt::format("the file has format {}, but this skep reads only format {}; run the "
+              fmt::format("the file has format {}, but this skep uses format {}; run the "
                           "version that wrote it",
                           row.number(1), format));
 }

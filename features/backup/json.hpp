@@ -55,6 +55,7 @@ void fields(auto& field, Is<model::BackupCopy> auto& value) {
   field("Time", value.time);
   field("Bytes", value.bytes);
   field("LackedRoom", value.lacked_room);
+  field("Data", value.data);
 }
 
 void fields(auto& field, Is<Holder> auto& value) {
@@ -74,6 +75,7 @@ void fields(auto& field, Is<Item> auto& value) {
   field("ReportedShared", value.reported_shared);
   field("Mounts", value.mounts);
   field("Holders", value.holders);
+  field("Data", value.data);
 }
 
 void fields(auto& field, Is<Command> auto& value) {
@@ -89,6 +91,8 @@ void fields(auto& field, Is<Step> auto& value) {
   field("Obstacle", value.obstacle);
   field("MayClear", value.may_clear);
   field("MayBeAbsent", value.may_be_absent);
+  field("IsFilled", value.is_filled);
+  field("Epoch", value.epoch);
   field("IsMountedAnew", value.is_mounted_anew);
   field("HasOldDump", value.has_old_dump);
   field("NeedsDump", value.needs_dump);
@@ -167,6 +171,7 @@ void fields(auto& field, Is<Target> auto& value) {
   field("Driver", value.driver);
   field("Labels", value.labels);
   field("MustExist", value.must_exist);
+  field("IsUnknown", value.is_unknown);
   field("IsFile", value.is_file);
   field("Overlaps", value.overlaps);
   field("OtherNodes", value.other_nodes);
@@ -277,6 +282,7 @@ void fields(auto& field, Is<RestoreMark> auto& value) {
   field("ID", value.id);
   field("Options", value.options);
   field("Volumes", value.volumes);
+  field("Running", value.is_running);
 }
 
 void fields(auto& field, Is<CaptureRequest> auto& value) {
@@ -285,6 +291,8 @@ void fields(auto& field, Is<CaptureRequest> auto& value) {
   field("Lease", value.lease);
   field("OuterBind", value.outer_bind);
   field("Method", value.method);
+  field("Data", value.data);
+  field("Epoch", value.epoch);
 }
 
 void fields(auto& field, Is<CaptureNote> auto& value) {

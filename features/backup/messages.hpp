@@ -124,6 +124,7 @@ struct RestoreMark {
   std::string id{};       // of its lasting volume lease
   std::string options{};  // with which to repeat the restore
   std::vector<std::string> volumes{};
+  bool is_running = false;
 };
 
 // --- captures (agent::VolumeCapture)
@@ -136,6 +137,8 @@ struct CaptureRequest {
   std::string lease{};  // add: for a cluster volume
   Method method = Method::live;
   std::string outer_bind{};
+  model::DataId data{};  // add: what the volume must be, as for a task; none: any
+  uint64_t epoch = 0;
 };
 
 // One line that a node sends. It answers each request with any number of them, of which the last is

@@ -60,8 +60,9 @@ def finish(process):
 
 
 def clean_up():
+    if "skep.spare-copy" in (node2.get("/volumes/data")["Labels"] or {}):
+        node1.skep("volume move data node2")
     node3.delete("/volumes/data?force=1")
-    node2.delete("/skep/v1/volumes/data/spare")
     shutil.rmtree(OUTPUT, ignore_errors=True)
     OUTPUT.mkdir()
     wait_until_idle(5)

@@ -1,6 +1,6 @@
 """cluster.py NAME [--early]: runs a small cluster, and keeps all that it has stored as the sample NAME. make.sh starts it.
 
---early leaves out what the programs of commit db0a0262 lack: a standby, and the backup of a bind.
+--early leaves out what the programs of commit db0a0262 lack: a standby, and the backup of a bind. It also moves no volume.
 
 The cluster's clocks are years behind. So its certificates have expired already, and a test that depends on today's
 date fails at once.
@@ -132,7 +132,12 @@ def add_services(is_early):
     if is_early:
         return replicas
     serve("ledger", f"{SAVED} --label skep.standby=5s --constraint node.hostname!=node1 --mount source=ledger,target=/data")
-    return [*replicas, "ledger.1"]
+    with only_on(node3):
+        serve("moved", f"{SAVED} --mount source=moved,target=/data")
+    node1.skep(f"volume move moved {node2}")
+    eventually(lambda: samples.whereabouts(node1, "moved.1"), [node2.name, "moved 1"])
+    node1.exec("moved.1", "echo after the move >/data/file; sync")
+    return [*replicas, "ledger.1", "moved.1"]
 
 
 def add_failure(name):
@@ -158,6 +163,8 @@ def pack(target):
     eventually(lambda: [pid for node in all_nodes() for pid in node.pids("skepd")], [])
     for node in all_nodes():
         node.playground("crash")
+    for pool in samples.PLAYGROUND.glob("*/data/plugins/volume-btrfs/pool.img"):
+        run("fallocate", "--dig-holes", pool)  # tar finds no holes in a file whose space is reserved
     paths = [samples.ARCHIVE, samples.CLIENT, samples.CONTEXT, samples.FACTS, samples.REPOSITORY, samples.SNAPSHOT,
              node3.folder / "bound", *(node.folder / "data" for node in all_nodes())]
     run("tar", "-cSJf", target, "--xattrs", "--xattrs-include=*", "--numeric-owner", "--hole-detection=raw",

@@ -78,7 +78,8 @@ def formats():
         "raft-key": in_file("daemon/storage/key_file.cpp", r"skep raft key (\d+)", r'kUnlockPrefix = "[^"]*"', function("KeyFile::text")),
         "snapshot": in_file("daemon/storage/archive.cpp", r"skep snapshot (\d+)", function("(?:ArchiveWriter::\\w+|about_\\w+|encode)")),
         "join-token": in_file("core/identity/token.cpp", r'kVersion = "SWMTKN-(\d+)', r"k\w+Length = \d+"),
-        "agent-db": (agent[0], agent[1] + found("daemon/agent/standalone/standalone_spec.hpp", ENUMS)),
+        "agent-db": (agent[0], agent[1] + found("daemon/agent/standalone/standalone_spec.hpp", ENUMS)
+                     + found("core/data/marks.hpp", ENUMS)),
         "backup": (found("features/backup/rules/manifest.hpp", r"kManifestVersion = (\d+)")[0], manifest()),
         "local-volume": in_file("plugins/volume-local/folders.cpp", r"kRecordVersion = (\d+)", function("write_record")),
         **{driver: handle(driver) for driver in drivers},

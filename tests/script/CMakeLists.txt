@@ -2,7 +2,7 @@
 # into the files, for review as a diff.
 add_executable(script_raft transcript.cpp raft_commands.cpp raft_group.cpp raft_show.cpp)
 target_link_libraries(script_raft PRIVATE skep_raft)
-add_executable(script_update transcript.cpp update_commands.cpp volume_commands.cpp)
+add_executable(script_update transcript.cpp update_commands.cpp volume_commands.cpp data_commands.cpp)
 target_link_libraries(script_update PRIVATE planner_world skep_status)
 add_executable(script_backup transcript.cpp backup_commands.cpp)
 target_link_libraries(script_backup PRIVATE data_machines planner_world skep_status)

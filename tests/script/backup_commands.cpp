@@ -14,12 +14,15 @@
 //   join                              adds a node
 //   label N KEY=VALUE                 sets a node's only label
 //   move VOLUME FROM TO               as `skep volume move`; also `rm VOLUME N` and `forget VOLUME N`
+//   drop N                            the Nth request to a node from now on is lost
 //   delete VOLUME N                   the volume is removed on its node, behind the managers' back
 //   new-cluster N PREFIX              all machines are lost
 //   record | disks | plan | status    show the rows, the true data, the moments, the problems
 //   backup [VOLUME]                   the reading of VOLUME fails
 //   restore KEY=VALUE...              from the last backup. Keys: stack, volume, as, substitute
 //                                     (OLD:NEW), allow-empty, fails (a volume that can't be filled)
+//   unfinished VOLUME,...             a restore of several volumes has died
+//   hold VOLUME N                     a restore asks to write there
 //   write NAME                        its containers write, even on a node that is down
 //   jobs [N]                          the leader runs the standbys' jobs, or stalls after N actions
 //   resume                            the stalled jobs go on
@@ -32,14 +35,16 @@
 #include <fmt/core.h>
 
 #include "core/base/text.hpp"
+#include "core/data/check.hpp"
+#include "core/data/where.hpp"
 #include "core/requests/file_requests.hpp"
 #include "core/requests/user_requests.hpp"
 #include "core/status/status.hpp"
-#include "core/store/volume_records.hpp"
 #include "features/backup/rules/state.hpp"
 #include "features/standby/rules/standing.hpp"
 #include "tests/script/transcript.hpp"
-#include "tests/sim/data/machines.hpp"
+#include "tests/sim/data/backups.hpp"
+#include "tests/sim/data/operations.hpp"
 #include "tests/sim/data/standbys.hpp"
 
 namespace skep::script {
@@ -66,6 +71,7 @@ class BackupScript {
     if (!machines_) return "error: `nodes N` comes first\n";
     if (const Status done = act(words); !done) say("error: " + done.error().message);
     machines_->settle();
+    sim::must(data::check(view()));
     return std::exchange(output_, "");
   }
 
@@ -82,6 +88,7 @@ class BackupScript {
     standbys_.emplace(machines_.emplace(nodes)).trace = [this](const std::string& text) {
       say(text);
     };
+    backups_.emplace(*machines_);
     machines_->on_mount = [this](const model::Task& task, const model::Mount&,
                                  const sim::Place& place) {
       say(fmt::format("{}{} starts with {} {}", task.service_name,
@@ -119,8 +126,17 @@ class BackupScript {
     if (verb == "destroy")
       return world().ask(requests::remove_node, world().node(index(1)), /*force=*/true,
                          world().now());
-    if (verb == "move") return machines_->move(place(), world().node(index(3))).map([](auto) {});
+    if (verb == "move")
+      return sim::Operations(*machines_)
+          .run({.volumes = {words.at(1)},
+                .node = place().node,
+                .kind = model::Operation::Kind::move,
+                .to = world().node(index(3))});
     if (verb == "rm" || verb == "forget") return machines_->remove(place(), verb == "forget");
+    if (verb == "unfinished")
+      return hold({.volumes = model::split(words.at(1), ','), .purpose = "--all", .lasting = true});
+    if (verb == "hold")
+      return hold({.volumes = {words.at(1)}, .node = place().node, .writes = true});
     if (verb == "restore") return restore(words);
     if (verb == "switch") return standbys_->wish(set_named(words.at(1)), world().node(index(2)));
     if (verb == "promote")
@@ -129,6 +145,7 @@ class BackupScript {
         {"fail", [&] { fail_tasks(service()); }},
         {"lose", [&] { world().lose(index(1)); }},
         {"regain", [&] { machines_->regain(index(1)); }},
+        {"drop", [&] { drop_request(index(1) + 1); }},
         {"join", [&] { machines_->join(); }},
         {"rename", [&] { machines_->rename(index(1), words.at(2)); }},
         {"delete", [&] { machines_->disks.erase(place()); }},
@@ -149,6 +166,10 @@ class BackupScript {
     if (!others.contains(verb)) return fail(ErrorKind::invalid, "no such command");
     others.at(verb)();
     return {};
+  }
+
+  Status hold(const model::Operation& wanted) {
+    return machines_->write(data::take_hold, wanted, world().ids(), world().now()).map([](auto) {});
   }
 
   Status deploy(const Words& words) {
@@ -201,17 +222,23 @@ class BackupScript {
 
   template <class T>
   void load_table(store::Draft& draft) {
-    view().each<T>([&](const auto& row) { draft.erase(row->id); });
-    saved_->each<T>([&](const auto& row) { draft.put(*row); });
+    view().each<T>([&](const auto& row) { draft.erase_data(row->id); });
+    saved_->each<T>([&](const auto& row) { draft.put_data(*row); });
   }
 
   // Requires: no task runs.
   void load() {
     world().ask([&](store::Draft& draft) {
-      load_table<model::VolumeRecord>(draft);
+      load_table<model::Data>(draft);
       load_table<model::VolumeClaim>(draft);
       load_table<model::Standby>(draft);
     });
+  }
+
+  void drop_request(size_t number) {
+    machines_->next_fault = [number]() mutable {
+      return number > 0 && --number == 0 ? sim::Fault::lost : sim::Fault::none;
+    };
   }
 
   void write_as(const std::string& service) {
@@ -252,10 +279,10 @@ class BackupScript {
 
   void back_up(const std::string& failing) {
     const backup::Manifest& manifest =
-        machines_->back_up([&](const std::string& name) { return name == failing; }).manifest;
+        backups_->back_up([&](const std::string& name) { return name == failing; }).manifest;
     say(manifest.is_complete() ? "complete" : "partial");
     for (const backup::Entry& one : manifest.entries)
-      say("has " + one.item.title() + " " + tokens_text(machines_->tokens_of(one)));
+      say("has " + one.item.title() + " " + tokens_text(backups_->tokens_of(one)));
     for (const backup::Failure& one : manifest.failures) say("lacks " + one.what + ": " + one.why);
     for (const std::string& note : manifest.notes) say("note: " + note);
   }
@@ -274,8 +301,8 @@ class BackupScript {
         wish.substitutes[model::split(value, ':')[0]] = model::split(value, ':').at(1);
     }
     SKEP_TRY_ASSIGN(const backup::RestorePlan plan,
-                    machines_->restore(machines_->backups.back(), wish,
-                                       [&](const std::string& name) { return name == failing; }));
+                    backups_->restore(backups_->stored.back(), wish,
+                                      [&](const std::string& name) { return name == failing; }));
     for (const backup::Target& target : plan.targets) say("fills " + target.title());
     for (const model::StackChange& stack : plan.stacks) say("creates " + stack.services[0].name);
     for (const std::string& note : plan.notes) say("note: " + note);
@@ -285,10 +312,10 @@ class BackupScript {
 
   void show_record() {
     std::set<std::string> lines;
-    view().each<model::VolumeRecord>([&](const store::Row<model::VolumeRecord>& row) {
+    view().each<model::Data>([&](const store::Row<model::Data>& row) {
       std::string line = row->name + "@" + row->hostname + (row->shared ? " shared" : " local");
-      if (row->state == model::VolumeRecord::State::expected) line += " expected";
-      if (store::is_lost(view(), *row)) line += " lost";
+      if (row->state == model::Data::State::expected) line += " expected";
+      if (data::is_lost(view(), *row)) line += " lost";
       for (const model::ServiceMount& one : row->mounts)
         line += fmt::format(" {}.{}", one.service, one.slot);
       lines.insert(line);
@@ -323,6 +350,7 @@ class BackupScript {
 
   std::optional<sim::Machines> machines_;
   std::optional<sim::Standbys> standbys_;
+  std::optional<sim::Backups> backups_;
   std::shared_ptr<const store::View> saved_;
   std::string output_;
 };

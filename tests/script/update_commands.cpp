@@ -28,7 +28,7 @@
 //   pass DURATION                      advances time
 //   leader                             another manager takes over
 //
-// volume_commands.hpp and the files *_command.hpp have more.
+// data_commands.hpp, volume_commands.hpp and the files *_command.hpp have more.
 //
 // Each command answers with the state of the update and a line per slot, unless nothing changed. A
 // task is IMAGE@NODE and its state; "held" is desired READY, "stopping" desired SHUTDOWN. Tasks
@@ -43,10 +43,12 @@
 #include "core/base/text.hpp"
 #include "core/base/time_text.hpp"
 #include "core/base/units.hpp"
+#include "core/data/where.hpp"
 #include "core/requests/rollout_requests.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/project_folders.hpp"
+#include "tests/script/data_commands.hpp"
 #include "tests/script/https_command.hpp"
 #include "tests/script/notify_command.hpp"
 #include "tests/script/plugin_command.hpp"
@@ -197,6 +199,7 @@ class UpdateScript {
     if (verb == "nodes") {
       world_ = std::make_unique<test::World>(number(words));
       volumes_.emplace(*world_);
+      data_.emplace(*world_);
       return {};
     }
     if (!world_) return "error: `nodes N` comes first\n";
@@ -206,10 +209,11 @@ class UpdateScript {
     if (verb == "tasks") return history();
     if (verb == "claims") return claims();
     if (verb == "status") return show_status(*world_, words);
-    const std::optional<Result<std::string>> told = volumes_->act(verb, words);
+    std::optional<Result<std::string>> told = volumes_->act(verb, words);
+    if (!told) told = data_->act(verb, words, service_);
     const std::string error = !told ? act(verb, words) : *told ? "" : told->error().message;
     if (!error.empty()) return "error: " + error + "\n";
-    const std::string now = state() + volumes_->state();
+    const std::string now = state() + volumes_->state() + data_->state();
     const std::string lines = told ? **told : "";
     if (std::exchange(shown_, now) != now) return lines + now;
     return lines.empty() ? "nothing\n" : lines;
@@ -439,9 +443,11 @@ class UpdateScript {
   std::string claims() const {
     std::set<std::string> lines;
     world_->store().each<model::VolumeClaim>([&](const store::Row<model::VolumeClaim>& claim) {
-      lines.insert(std::to_string(claim->slot) + ": " + claim->volume + "@" +
-                   node_name(claim->node) +
-                   (claim->moved_task ? " \"" + model::move_warning(*claim) + "\"" : "") + "\n");
+      const model::VolumeClaim::Place place = data::place_of(world_->store(), *claim);
+      lines.insert(
+          std::to_string(claim->slot) + ": " + claim->volume + "@" + node_name(place.node) +
+          (claim->moved_task ? " \"" + model::move_warning(*claim, place.hostname) + "\"" : "") +
+          "\n");
     });
     return lines.empty() ? "none\n" : std::accumulate(lines.begin(), lines.end(), std::string());
   }
@@ -475,6 +481,7 @@ class UpdateScript {
 
   std::unique_ptr<test::World> world_;
   std::optional<VolumeScript> volumes_;
+  std::optional<DataScript> data_;
   HttpsScript https_;
   NotifyScript notify_;
   PluginScript plugin_;

@@ -4,7 +4,7 @@
 
 #include <set>
 
-#include "core/planner/volumes/leases.hpp"
+#include "core/data/operations.hpp"
 #include "core/requests/volume_requests.hpp"
 #include "core/rules/volume_steps.hpp"
 #include "core/store/volumes.hpp"
@@ -41,7 +41,6 @@ std::string in_quotes(const std::string& text) {
 
 std::optional<Result<std::string>> VolumeScript::act(const std::string& verb, std::istream& words) {
   if (verb == "steps") return steps(words);
-  if (verb == "movable") return movable(words);
   const std::map<std::string, decltype(&VolumeScript::change)> requests = {
       {"driver", &VolumeScript::add_drivers},   {"volume", &VolumeScript::change},
       {"refused", &VolumeScript::refuse_mount}, {"late", &VolumeScript::call_late},
@@ -125,26 +124,16 @@ Status VolumeScript::call_late(store::Draft& draft, std::istream& words) {
 }
 
 Status VolumeScript::lease(store::Draft& draft, std::istream& words) {
-  model::VolumeLease asked{.volumes = {next_word(words)}, .node = node(words), .purpose = "a test"};
+  model::Operation asked{.volumes = {next_word(words)}, .node = node(words), .purpose = "a test"};
   const std::string how = next_word(words);
   asked.stops_users = how == "stop";
   asked.writes = how == "write";
-  SKEP_TRY_ASSIGN(lease_, planner::lease_volumes(draft, asked, world_.ids(), world_.now()));
+  SKEP_TRY_ASSIGN(lease_, data::take_hold(draft, asked, world_.ids(), world_.now()));
   return {};
 }
 
-Status VolumeScript::end_lease(store::Draft& draft, std::istream& words) {
-  return planner::end_volume_lease(draft, lease_, node(words));
-}
-
-Result<std::string> VolumeScript::movable(std::istream& words) const {
-  const std::string name = next_word(words);
-  const model::NodeId from = node(words);
-  SKEP_TRY_ASSIGN(const auto names,
-                  planner::volumes_to_move(world_.store(), name, from, node(words)));
-  std::string text;
-  for (const std::string& one : names) text += one + "\n";
-  return text;
+Status VolumeScript::end_lease(store::Draft& draft, std::istream&) {
+  return data::end_hold(draft, lease_);
 }
 
 std::string VolumeScript::steps(std::istream& words) {
@@ -204,9 +193,9 @@ std::string VolumeScript::state() const {
               in_quotes(one.failure.error);
     text += "\n";
   });
-  view.each<model::VolumeLease>([&](const store::Row<model::VolumeLease>& held) {
-    text +=
-        "lease on " + held->volumes[0] + in_quotes(planner::lease_wait_reason(view, *held)) + "\n";
+  view.each<model::Operation>([&](const store::Row<model::Operation>& held) {
+    if (held->kind != model::Operation::Kind::hold) return;
+    text += "lease on " + held->volumes[0] + in_quotes(data::wait_reason(view, *held)) + "\n";
   });
   return text;
 }

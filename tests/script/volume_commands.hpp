@@ -13,8 +13,7 @@
 //   refused NAME NODE                  the storage refuses the stage before a mount
 //   late CALLER begins|ends attach|detach NAME NODE    a controller's call that is no longer due
 //   lease NAME NODE read|write|stop     NODE 0: a cluster volume
-//   end_lease [NODE]                      ends the last lease; its volumes have moved to NODE
-//   movable NAME FROM TO               lists what a move would take
+//   end_lease                          ends the last lease
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -41,11 +40,10 @@ class VolumeScript {
   Status lease(store::Draft& draft, std::istream& words);
   Status end_lease(store::Draft& draft, std::istream& words);
   std::string steps(std::istream& words);
-  Result<std::string> movable(std::istream& words) const;
   model::NodeId node(std::istream& words) const;
 
   test::World& world_;
-  model::VolumeLeaseId lease_;
+  model::OperationId lease_;
 };
 
 }  // namespace skep::script

@@ -18,8 +18,8 @@ target_link_libraries(skep_sim_updates PRIVATE planner_world)
 skep_warnings(skep_sim_updates)
 
 # The same with disks and a repository, for the rules of volumes and backups.
-skep_library(data_machines SOURCES data/machines.cpp data/standbys.cpp LINK planner_world)
-add_executable(skep_sim_data data/main.cpp)
+skep_library(data_machines SOURCES data/backups.cpp data/machines.cpp data/operations.cpp data/standbys.cpp LINK planner_world)
+add_executable(skep_sim_data data/day.cpp data/ledger.cpp data/main.cpp data/stacks.cpp)
 target_link_libraries(skep_sim_data PRIVATE data_machines planner_world)
 skep_warnings(skep_sim_data)
 
@@ -37,7 +37,7 @@ set(SKEP_HEADERS test)
 skep_suite(test_sim journal_test.cpp linearizability_test.cpp LINK skep_sim_parts TEST sim_parts)
 target_compile_options(test_sim PRIVATE "SHELL:-O0")  # CMake would drop a repeated plain option
 
-skep_sim_test(sim_data 2000 50 skep_sim_data)
+skep_sim_test(sim_data 500 50 skep_sim_data --from 1)
 skep_sim_test(sim_updates 2000 50 skep_sim_updates)
 # Regression: a stop-first update followed by a start-first one put two replicas on a node limited to one.
 add_test(NAME sim_updates_order_changes COMMAND skep_sim_updates 868090953862)

@@ -129,6 +129,8 @@ release_tests() {
   prepare_machines debian12 debian13 packaged
   tools/sysroot.sh own amd64 out/bare bash coreutils curl dash findutils grep gzip iproute2 libstdc++6 mount sed tar
   fetch_zig
+  python3 tests/support/apps/base_layer.py
+  build_first_release || die "can't build skep 1.0.0, which needs the whole history: git fetch --unshallow"
   begin_tests
   when_idle build_with_other_compilers >out/variants.log 2>&1 &
   as_root=as_root run_ctest release out/build -L release -j 2

@@ -98,6 +98,18 @@ test_with_gcc() {
   python3 tools/count_tests.py --write "$results/gcc.xml" "core and sdk build with g++ 12" "$outcome"
 }
 
+# Builds the programs of skep 1.0.0 from the history, for the test that upgrades a running cluster.
+build_first_release() {
+  local place=out/skep-1.0 commit=49c757624b1a9931acb544ba8452a2d4faadc8f1
+  [[ ! -e $place/built ]] || return 0
+  say "building skep 1.0.0 in $place"
+  mkdir -p $place
+  git archive $commit | tar -xC $place &&
+    (cd $place && drivers=(plugins/*/) &&
+      SKEP_UNITS=ON SKEP_OPTIMIZE=OFF SKEP_PAGE=OFF ./dev build skep skepd skep-plugin-host "${drivers[@]/%/all}") &&
+    touch $place/built
+}
+
 build_client() {
   cmake --preset client --log-level=WARNING -DSKEP_UNITS=ON -DSKEP_OPTIMIZE=OFF && cmake --build --preset client
 }

@@ -18,10 +18,10 @@
 #include "core/base/result.hpp"
 #include "core/model/certificate.hpp"
 #include "core/model/cluster_volume.hpp"
+#include "core/model/data.hpp"
 #include "core/model/objects.hpp"
 #include "core/model/stack.hpp"
 #include "core/model/standby.hpp"
-#include "core/model/volume_record.hpp"
 #include "core/rules/files.hpp"
 
 // The types that have public codec functions, as X(struct and message name, name in error texts).
@@ -44,6 +44,7 @@
   X(NodeStatus, "status")                \
   X(NodeTrust, "trust")                  \
   X(Notifications, "notifications")      \
+  X(OperationChange, "operation change") \
   X(OverlayEndpoint, "overlay endpoint") \
   X(PluginChange, "plugin change")       \
   X(PluginOrder, "plugin order")         \
@@ -62,9 +63,9 @@
   X(User, "user")                        \
   X(VolumeChange, "volume change")       \
   X(VolumeClaim, "volume claim")         \
-  X(VolumeLease, "volume lease")         \
+  X(Operation, "operation")              \
   X(VolumeNews, "volume news")           \
-  X(VolumeRecord, "volume record")       \
+  X(Data, "data")                        \
   X(VolumeReport, "volume report")
 
 #define SKEP_DECLARE_CODEC(Type, name)                   \

@@ -10,8 +10,8 @@
 #include "core/model/codec/node.pb.h"
 #include "core/model/codec/service.pb.h"
 #include "core/model/codec/task.pb.h"
+#include "core/model/data.hpp"
 #include "core/model/standby.hpp"
-#include "core/model/volume_record.hpp"
 
 namespace skep::codec {
 
@@ -155,8 +155,19 @@ inline constexpr model::AttachmentState kLast<model::AttachmentState>{
 template <>
 inline constexpr model::StorageState kLast<model::StorageState>{model::kStorageStates.size() - 1};
 template <>
-inline constexpr model::VolumeRecord::State kLast<model::VolumeRecord::State> =
-    model::VolumeRecord::State::gone;
+inline constexpr model::Data::State kLast<model::Data::State> = model::Data::State::removed;
+template <>
+inline constexpr model::DataCopy::State kLast<model::DataCopy::State> =
+    model::DataCopy::State::spare;
+template <>
+inline constexpr model::Operation::Kind kLast<model::Operation::Kind> =
+    model::Operation::Kind::remove;
+template <>
+inline constexpr model::Operation::Step kLast<model::Operation::Step> =
+    model::Operation::Step::ended;
+template <>
+inline constexpr model::OperationChange::Kind kLast<model::OperationChange::Kind> =
+    model::OperationChange::Kind::call_off;
 template <>
 inline constexpr model::VolumeNews::Kind kLast<model::VolumeNews::Kind> =
     model::VolumeNews::Kind::removed;

@@ -208,6 +208,11 @@ void fields(auto& visit, Is<model::ClusterDriver> auto& value) {
   SKEP_FIELD(topology);
 }
 
+void fields(auto& visit, Is<model::RemovedVolume> auto& value) {
+  SKEP_FIELD(name);
+  visit(OrNone{value.id}, SKEP_WIRE(id));
+}
+
 void fields(auto& visit, Is<model::NodeDescription> auto& value) {
   SKEP_FIELD(hostname);
   SKEP_FIELD(platform);
@@ -236,6 +241,7 @@ void fields(auto& visit, Is<model::NodeDescription> auto& value) {
   SKEP_FIELD(plugin_outcomes);
   SKEP_FIELD(start_error);
   SKEP_FIELD(has_frozen_rules);
+  SKEP_FIELD(removed_volumes);
   SKEP_FIELD(public_key);
 }
 
@@ -624,6 +630,14 @@ void fields(auto& visit, Is<model::TaskVolume> auto& value) {
   SKEP_FIELD(mount);
 }
 
+void fields(auto& visit, Is<model::DataUse> auto& value) {
+  SKEP_FIELD(name);
+  SKEP_FIELD(id);
+  SKEP_FIELD(epoch);
+  SKEP_FIELD(has_files);
+  visit(OrNone{value.replaces}, SKEP_WIRE(replaces));
+}
+
 void fields(auto& visit, Is<model::Task> auto& value) {
   SKEP_FIELD(id);
   SKEP_FIELD(meta);
@@ -647,6 +661,8 @@ void fields(auto& visit, Is<model::Task> auto& value) {
   SKEP_FIELD(volume_driver);
   SKEP_FIELD(expected_volumes);
   SKEP_FIELD(awaits_expected_volumes);
+  SKEP_FIELD(data);
+  visit(OrNone{value.resumes_on}, SKEP_WIRE(resumes_on));
   visit(OrNone{value.returns_to}, SKEP_WIRE(returns_to));
   SKEP_FIELD(generic_resources);
   SKEP_FIELD(addresses);

@@ -13,8 +13,9 @@ void fields(auto& visit, Is<model::VolumeClaim> auto& value) {
   SKEP_FIELD(service);
   SKEP_FIELD(slot);
   SKEP_FIELD(volume);
-  visit(OrNone{value.node}, SKEP_WIRE(node));
-  SKEP_FIELD(hostname);
+  visit(OrNone{value.data}, SKEP_WIRE(data));
+  visit(OrNone{value.place.node}, SKEP_WIRE(node));
+  SKEP_FIELD_AS(place.hostname, hostname);
   SKEP_FIELD(former_hostname);
   visit(OrNone{value.moved_task}, SKEP_WIRE(moved_task));
 }
@@ -29,11 +30,17 @@ void fields(auto& visit, Is<model::ServiceMount> auto& value) {
   SKEP_FIELD_AS(used_at, used_at_unix_ns);
 }
 
-void fields(auto& visit, Is<model::VolumeRecord> auto& value) {
+void fields(auto& visit, Is<model::DataCopy> auto& value) {
+  SKEP_FIELD(node);
+  SKEP_FIELD(hostname);
+  SKEP_FIELD(state);
+}
+
+void fields(auto& visit, Is<model::Data> auto& value) {
   visit(OrNone{value.id}, SKEP_WIRE(id));
   SKEP_FIELD(meta);
   SKEP_FIELD(name);
-  SKEP_FIELD(node);
+  visit(OrNone{value.node}, SKEP_WIRE(node));
   SKEP_FIELD(hostname);
   SKEP_FIELD(state);
   SKEP_FIELD(shared);
@@ -44,6 +51,10 @@ void fields(auto& visit, Is<model::VolumeRecord> auto& value) {
   SKEP_FIELD(labels);
   SKEP_FIELD(mounts);
   SKEP_FIELD(owner);
+  SKEP_FIELD(copies);
+  SKEP_FIELD(epoch);
+  SKEP_FIELD_AS(since, since_unix_ns);
+  visit(OrNone{value.heir}, SKEP_WIRE(heir));
 }
 
 void fields(auto& visit, Is<model::VolumeNews> auto& value) {
@@ -89,6 +100,8 @@ void fields(auto& visit, Is<model::Standby> auto& value) {
   SKEP_FIELD(failure);
   SKEP_FIELD(failures);
   SKEP_FIELD(retired);
+  visit(OrNone{value.data}, SKEP_WIRE(data));
+  SKEP_FIELD(service_ids);
 }
 
 void fields(auto& visit, Is<model::StandbyChange::Row> auto& value) {
@@ -193,7 +206,7 @@ void fields(auto& visit, Is<model::VolumeChange> auto& value) {
   SKEP_FIELD(force);
 }
 
-void fields(auto& visit, Is<model::VolumeLease> auto& value) {
+void fields(auto& visit, Is<model::Operation> auto& value) {
   visit(OrNone{value.id}, SKEP_WIRE(id));
   SKEP_FIELD(meta);
   SKEP_FIELD(volumes);
@@ -204,6 +217,19 @@ void fields(auto& visit, Is<model::VolumeLease> auto& value) {
   SKEP_FIELD_AS(expires_at, expires_at_unix_ns);
   visit(OrNone{value.cluster_volume}, SKEP_WIRE(cluster_volume));
   SKEP_FIELD(lasting);
+  SKEP_FIELD(kind);
+  SKEP_FIELD(step);
+  visit(OrNone{value.to}, SKEP_WIRE(to));
+  SKEP_FIELD(data);
+  SKEP_FIELD(bytes);
+  SKEP_FIELD(done_bytes);
+  SKEP_FIELD(failure);
+  SKEP_FIELD(warning);
+}
+
+void fields(auto& visit, Is<model::OperationChange> auto& value) {
+  SKEP_FIELD(kind);
+  SKEP_FIELD(operation);
 }
 
 void fields(auto& visit, Is<model::VolumeStep> auto& value) {
@@ -244,6 +270,7 @@ void fields(auto& visit, Is<model::BackupCopy> auto& value) {
   SKEP_FIELD_AS(time, time_unix_ns);
   SKEP_FIELD(bytes);
   SKEP_FIELD(lacked_room);
+  visit(OrNone{value.data}, SKEP_WIRE(data));
 }
 
 void fields(auto& visit, Is<model::Backups> auto& value) {

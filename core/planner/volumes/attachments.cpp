@@ -40,7 +40,7 @@ using ByNode = std::map<model::NodeId, std::set<model::VolumeId>>;
 enum class Need : uint8_t { now, later, stopping, none };
 
 Need need_of(const store::View& view, const VolumeUser& user) {
-  if (user.is_lease()) return view.get(model::VolumeLeaseId{user.id.bits}) ? Need::now : Need::none;
+  if (user.is_lease()) return view.get(model::OperationId{user.id.bits}) ? Need::now : Need::none;
   const store::Row<model::Task> task = view.task(user.id);
   if (!task || task->ended()) return Need::none;
   if (!task->wanted()) return Need::stopping;
@@ -165,7 +165,7 @@ class VolumePass {
     }
   }
 
-  // `user` wants to mount the volume. It is a task, or a VolumeLease for a backup, restore or move.
+  // `user` wants to mount the volume. It is a task, or a Operation for a backup, restore or move.
   // `own` is the volume's attachment to the node of `user`. Starts to take the volume away from any
   // tasks or leases that can't share it with `user`. Returns why `user` must wait, or "" if it
   // needn't.
@@ -357,7 +357,7 @@ class VolumeAttachments final : public Module {
     wake(change.row().id);
   }
 
-  void on_volume_lease(const store::View&, const Change<model::VolumeLease>& change) override {
+  void on_operation(const store::View&, const Change<model::Operation>& change) override {
     if (!change.after) due_.insert(change.before->cluster_volume);
   }
 

@@ -1,7 +1,7 @@
-// The planner module that writes volume claims, which tell the scheduler (volume_nodes.hpp) on
-// which node each slot has its local volumes.
+// The planner module that decides on volume claims, which tell the scheduler (volume_nodes.hpp)
+// which data each slot has, and so where it must run.
 //
-// A claim names the node of the slot's task that has started and is meant to keep running. So a
+// A claim names the data of the slot's task that has started and is meant to keep running. So a
 // rejected task creates no claim, and an evicted task can't pull the claim back to its node. While
 // a slot runs on two nodes, as in a start-first update, the claim stays: the new task may yet fail.
 //
@@ -20,6 +20,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/data/changes.hpp"
 #include "core/planner/module.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/project_folders.hpp"
@@ -51,11 +52,11 @@ bool is_left_behind(const store::View& view, const Task& task, const std::string
   };
   const auto is_elsewhere = [&](const std::string& other) {
     const store::Row<VolumeClaim> claim = view.get(model::claim_id(task, other));
-    return claim && claim->node != task.node;
+    return claim && data::place_of(view, *claim).node != task.node;
   };
   return !task.wanted() &&
          std::ranges::any_of(view.spec_of(task)->task.container.mounts, is_folder) &&
-         std::ranges::any_of(store::slot_volumes(view, task), is_elsewhere);
+         std::ranges::any_of(data::slot_volumes(view, task), is_elsewhere);
 }
 
 // Creates or updates the VolumeClaim that records which node has `volume` for a slot. `users` are
@@ -65,35 +66,23 @@ void update_claim(store::Draft& draft, const std::string& volume,
                   const std::vector<store::Row<Task>>& users) {
   const model::VolumeClaimId id = model::claim_id(*users.front(), volume);
   const store::Row<VolumeClaim> before = draft.get(id);
-  const auto at_volume_node =
-      std::ranges::find(users, before ? before->node : model::NodeId(), &Task::node);
+  const auto at_volume_node = std::ranges::find(
+      users, before ? data::place_of(draft, *before).node : model::NodeId(), &Task::node);
   const Task& task = at_volume_node == users.end() ? *users.front() : **at_volume_node;
   if (before ? scheduler::must_return_to_folder(draft, task) : is_left_behind(draft, task, volume))
     return;
-  const store::Row<model::VolumeRecord> record = draft.get(model::record_id(task.node, volume));
+  const store::Row<model::Data> record = data::mounted_as(draft, task, volume);
   if ((record && record->shared) || std::ranges::count(task.status.nonlocal_volumes, volume) > 0 ||
       model::is_unwritten(task.status, volume) ||
-      (before && store::is_named_after_node(draft, task, *before)))
-    return draft.erase(id);
+      (before && data::is_named_after_node(draft, task, *before)))
+    return data::release(draft, id);
   // Limit the number of volume claims (records of which node has a volume) per slot. Otherwise a
   // hostile node could add claims without end, by reporting new anonymous volumes for every task.
   if (!before && std::ranges::count(task.status.anonymous_volumes, volume) > 0 &&
-      store::slot_volumes(draft, task).size() >
+      data::slot_volumes(draft, task).size() >
           draft.spec_of(task)->task.container.mounts.size() + 2 * model::kImageVolumesMax)
     return;
-  const store::Row<model::Node> node = draft.node(task.node);
-  if (at_volume_node != users.end() || !node) return;
-  VolumeClaim claim{.id = id,
-                    .service = task.service_name,
-                    .slot = task.slot.number,
-                    .volume = volume,
-                    .node = task.node,
-                    .hostname = node->description.hostname};
-  if (before) {
-    claim.former_hostname = before->hostname;
-    claim.moved_task = task.id;
-  }
-  draft.put(std::move(claim));
+  if (record) data::claim(draft, task, volume, *record);
 }
 
 // A node still looks at the folders of a task that is told to stop, and once more after its end.
@@ -102,7 +91,7 @@ void follow_last_look(store::Draft& draft, const Change<Task>& change) {
   const Task& task = *change.after;
   for (const std::string& volume : task.status.unwritten_folders) {
     const store::Row<VolumeClaim> claim = draft.get(model::claim_id(task, volume));
-    if (claim && claim->node == task.node) draft.erase(claim->id);
+    if (claim && data::place_of(draft, *claim).node == task.node) data::release(draft, claim->id);
   }
   for (const std::string& volume : change.before->status.unwritten_folders) {
     if (!task.slot.node && !model::is_unwritten(task.status, volume) &&
@@ -118,7 +107,7 @@ size_t update_claims(store::Draft& draft, model::ServiceId service, model::Slot 
   draft.each_task_of_slot(service, slot, [&](const store::Row<Task>& task) {
     const bool runs = task->desired == TaskState::running;
     if (!has_started(*task) || (!runs && task->ended())) return;
-    for (const std::string& volume : store::slot_volumes(draft, *task)) {
+    for (const std::string& volume : data::slot_volumes(draft, *task)) {
       if (runs) {
         users[volume].insert(users[volume].begin(), task);
       } else if (!draft.get(model::claim_id(*task, volume))) {
@@ -144,7 +133,7 @@ bool is_used(const store::View& view, const VolumeClaim& claim) {
   const auto* mode = std::get_if<model::Replicated>(&view.spec_of(*service)->mode);
   bool used = mode && claim.slot <= mode->replicas && !view.next_slot(service->id, claim.slot - 1);
   view.each_task_of_slot(service->id, claim.slot, [&](const store::Row<Task>& task) {
-    used = used || std::ranges::count(store::slot_volumes(view, *task), claim.volume) > 0;
+    used = used || std::ranges::count(data::slot_volumes(view, *task), claim.volume) > 0;
   });
   return used;
 }
@@ -163,14 +152,23 @@ class VolumeClaims final : public Module {
     if (!has_started(*task) || (task->ended() && !task->wanted())) return;
     for (const std::string& volume : model::slot_volumes(*task, *view.spec_of(*task))) {
       const store::Row<VolumeClaim> claim = view.get(model::claim_id(*task, volume));
-      if (!claim || claim->node != task->node || !task->status.nonlocal_volumes.empty() ||
-          !task->status.unwritten_folders.empty())
+      if (!claim || data::place_of(view, *claim).node != task->node ||
+          !task->status.nonlocal_volumes.empty() || !task->status.unwritten_folders.empty())
         budgeted_.defer({task->service, task->slot});
     }
   }
 
   void on_claim(const store::View&, const Change<model::VolumeClaim>& change) override {
     added_ += !change.before;
+  }
+
+  // The row of an anonymous volume may come a batch later than its task's start.
+  void on_data(const store::View& view, const Change<model::Data>& change) override {
+    if (change.before || !change.after) return;
+    for (const model::ServiceMount& mount : change.after->mounts) {
+      const auto service = mount.source.empty() ? view.service_by_name(mount.service) : nullptr;
+      if (service) budgeted_.insert({service->id, mount.slot});
+    }
   }
 
   void on_task(const store::View& view, const Change<Task>& change) override {
@@ -185,7 +183,7 @@ class VolumeClaims final : public Module {
     size_t volumes = std::ranges::count_if(spec->task.container.mounts, &model::may_be_local) +
                      model::data_binds(spec->task, spec->labels).size();
     if (model::keeps_anonymous_volumes(spec->labels))
-      volumes += task.status.anonymous_volumes.size() + store::slot_claims(view, task).size();
+      volumes += task.status.anonymous_volumes.size() + data::slot_claims(view, task).size();
     if (volumes > kUrgentVolumesMax) {
       budgeted_.insert({task.service, task.slot});
     } else if (volumes > 0) {
@@ -194,6 +192,7 @@ class VolumeClaims final : public Module {
   }
 
   void decide(store::Draft& draft, model::WallTime, Batch& batch) override {
+    if (!data::is_migrated(draft)) return;
     for (const Change<Task>& change : std::exchange(last_looks_, {}))
       follow_last_look(draft, change);
     for (const auto& [service, slot] : std::exchange(due_, {})) update_claims(draft, service, slot);
@@ -229,7 +228,7 @@ class VolumeClaims final : public Module {
       // The claim may have come into use since an earlier batch found it unused, so check again.
       const store::Row<VolumeClaim> oldest =
           draft.get(unused_.extract(unused_.begin()).value().second);
-      if (oldest && !is_used(draft, *oldest)) draft.erase(oldest->id);
+      if (oldest && !is_used(draft, *oldest)) data::release(draft, oldest->id);
     }
     if (!next_claim_) unused_.clear();
     return !next_claim_;

@@ -34,6 +34,7 @@ struct ContainerConfig {
   model::NodeId task_node{};                    // empty for a standalone container
   std::vector<std::string> expected_volumes{};  // local volumes that this node should have
   bool awaits_expected_volumes = false;         // wait while one of them is missing
+  std::vector<model::DataUse> data{};           // see Task::data
   std::string volume_driver{};                  // see Task::volume_driver
   // The task restarts its replica where that has run before, so it changes no uploaded files.
   bool keeps_folders = false;

@@ -11,6 +11,7 @@
 #include "core/base/text.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/mounts.hpp"
+#include "core/rules/project_folders.hpp"
 #include "core/rules/volume_devices.hpp"
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
@@ -34,7 +35,7 @@ constexpr size_t kVolumeCopiesMax = 16;  // each is a process
 // How long to wait for a volume's previous backup or restore, which may just have been interrupted.
 constexpr std::chrono::seconds kEarlierCopyWait{10};
 // How long a backup or restore retries mounting a cluster volume. This node may mount it only after
-// learning that the leader has reserved it for the operation (a VolumeLease), and the client's
+// learning that the leader has reserved it for the operation (a hold), and the client's
 // request may arrive before that news.
 constexpr std::chrono::seconds kGrantWait{10};
 constexpr std::chrono::milliseconds kGrantPoll{200};
@@ -66,6 +67,19 @@ const char* objection(VolumeUsers rule, const Container& user) {
         return ", which a stop would remove, because of its --rm";
   }
   return nullptr;
+}
+
+// Gives a volume the labels and the mark of its new files, just before those take the place of the old.
+Status mark_restored(const VolumeCopy& copy, StoredVolume& row) {
+  data::Mark mark = data::accepted(mark_of(row));
+  if (copy.move) {
+    SKEP_TRY(data::may_overwrite(row.name, mark_of(row), *copy.move));
+    mark = {copy.move->id, copy.move->epoch, data::Mark::State::spare};
+    row.labels = copy.volume.labels;
+  }
+  row.labels.erase(kOriginMark);
+  set_mark(row, std::move(mark));
+  return {};
 }
 
 Status check_room(const VolumeSize& needs, const archiver::Head& room) {
@@ -242,19 +256,14 @@ asio::awaitable<Status> NodeCopies::write(const VolumeCopy& copy, CopyRecord& re
   const model::WallTime since = node_.options.clock();
   record.staging = true;
   SKEP_CO_TRY(co_await save(record));
-  const char* action = copy.is_move ? "verify" : copy.plain ? "unpack-plain" : "unpack";
+  const char* action = copy.move ? "verify" : copy.plain ? "unpack-plain" : "unpack";
   ArchiveProcess process(node_.loop);
   Status done = process.start(command(action, record, path));
   if (done) done = co_await copy.while_wanted(process.stage(copy.source));
   if (done) done = check_unused(record.volume, since);
-  if (done && copy.is_move)
-    done = co_await node_.volumes.relabel(record.volume, copy.volume.labels);
   const bool has_labels = !model::names_a_bind(record.volume);
-  if (done && has_labels && !copy.is_move)
-    done = co_await set_spare(record.volume, /*spare=*/false);
-  Result<Volume> old = node_.volumes.find(record.volume);
-  if (done && !record.created && old && old->labels.erase(kOriginMark) > 0)
-    done = co_await node_.volumes.relabel(record.volume, old->labels);
+  const auto mark = [&copy](StoredVolume& row) { return mark_restored(copy, row); };
+  if (done && has_labels) done = co_await node_.volumes.edit(record.volume, mark);
   if (done) done = co_await process.commit(copy.upload);
   co_await process.end();
   if (done) record.created = record.staging = false;
@@ -293,18 +302,31 @@ asio::awaitable<Result<std::string>> NodeCopies::prepare_target(const VolumeCopy
       wanted.preferred_driver =
           std::exchange(wanted.driver, std::string(model::kLocalVolumeDriver));
     SKEP_CO_TRY_ASSIGN(const Volume volume, co_await node_.volumes.find_or_create(wanted));
-    if (copy.is_move && volume.options != wanted.options)
+    if (copy.move && volume.options != wanted.options)
       co_return fail(ErrorKind::conflict, "it exists there with other options: remove that first");
-    may_replace = may_replace || (copy.is_move && volume.labels.contains(kSpareVolumeLabel));
+    if (copy.move) {
+      SKEP_CO_TRY_ASSIGN(may_replace, co_await may_move_onto(copy, volume));
+    } else {
+      // The move would leave the restored files behind.
+      SKEP_CO_TRY(data::check_not_held(volume.name, node_.options.hostname, volume.data));
+    }
   }
   SKEP_CO_TRY_ASSIGN(const std::string path, co_await mount_for(copy, record, Access::write));
   SKEP_CO_TRY_ASSIGN(const archiver::Head room, co_await tidy(record, path));
   if (room.has_data && !may_replace) {
-    co_return fail(ErrorKind::conflict, copy.is_move ? "it has data there: remove that volume first"
-                                                     : "it has data: use --replace to delete that");
+    co_return fail(ErrorKind::conflict, copy.move ? "it has data there: remove that volume first"
+                                                  : "it has data: use --replace to delete that");
   }
   SKEP_CO_TRY(check_room(copy.needs, room));
   co_return path;
+}
+
+asio::awaitable<Result<bool>> NodeCopies::may_move_onto(const VolumeCopy& copy, Volume volume) {
+  SKEP_CO_TRY_ASSIGN(const bool is_spare,
+                     data::may_overwrite(volume.name, volume.data, *copy.move));
+  if (is_spare || !copy.replaces_upload || !volume.labels.contains(model::kStackFolderLabel))
+    co_return is_spare;
+  co_return co_await snapshots().is_unwritten(volume.name);
 }
 
 asio::awaitable<Result<std::string>> NodeCopies::mount_for(const VolumeCopy& copy,
@@ -344,15 +366,27 @@ asio::awaitable<Result<std::string>> NodeCopies::why_taken(std::string volume) {
   co_return look.taken_because;
 }
 
-asio::awaitable<Status> NodeCopies::set_spare(std::string volume, bool spare) {
-  SKEP_CO_TRY_ASSIGN(Volume found, node_.volumes.find(volume));
-  if (found.labels.erase(kSpareVolumeLabel) == 0 && !spare) co_return Status();
-  if (spare) {
-    SKEP_CO_TRY(check_unused(volume, node_.options.clock()));
-    found.labels[kSpareVolumeLabel] = "";
-    found.labels.erase(kMovedHereLabel);
-  }
-  co_return co_await node_.volumes.relabel(volume, found.labels);
+asio::awaitable<Status> NodeCopies::mark(std::string volume, data::Order order) {
+  const auto obey = [&](StoredVolume& row) -> Status {
+    SKEP_TRY_ASSIGN(const data::Mark mark, data::obey(volume, mark_of(row), order));
+    for (const auto& user : users_of(volume)) {
+      if (mark.state != data::Mark::State::live && user->has_process())
+        return fail(ErrorKind::conflict,
+                    "volume " + volume + " is in use by " + user->name + ": stop it first");
+    }
+    if (mark.state == data::Mark::State::spare) row.labels.erase(kMovedHereLabel);
+    set_mark(row, mark);
+    return {};
+  };
+  co_return co_await node_.volumes.edit(volume, obey);
+}
+
+asio::awaitable<Status> NodeCopies::remove(std::string volume, data::Order order) {
+  const std::vector<std::string> names = {volume};
+  const auto work = [&] {
+    return node_.volumes.erase_on_order(volume, order, has_stopped_on(node_));
+  };
+  co_return co_await snapshots().exclusively(names, work);
 }
 
 // --- pausing and stopping the containers that use the volume
@@ -504,7 +538,7 @@ asio::awaitable<Status> NodeCopies::recover_files(CopyRecord& record) {
   const Result<Volume> volume = node_.volumes.find(record.volume);
   // Cleaning up requires the volume to be mounted. A local volume is simply mounted again. A
   // cluster volume must still be mounted for this backup or restore: it can't be mounted again once
-  // the operation's reservation of it (a VolumeLease) has ended.
+  // the operation's reservation of it (a hold) has ended.
   const bool reachable = volume && (!record.of_cluster || volume->holders.contains(record.holder));
   if ((record.staging || record.created) && reachable) {
     std::string path = volume->path;
@@ -514,7 +548,7 @@ asio::awaitable<Status> NodeCopies::recover_files(CopyRecord& record) {
     SKEP_CO_TRY_ASSIGN(const archiver::Head room, co_await tidy(record, path));
     if (record.created && !room.has_data) {
       SKEP_CO_TRY(co_await node_.volumes.release(record.holder));
-      SKEP_CO_TRY(co_await node_.volumes.remove(record.volume, /*force=*/false));
+      SKEP_CO_TRY(co_await node_.volumes.erase(record.volume));
     }
   }
   record.staging = record.created = false;

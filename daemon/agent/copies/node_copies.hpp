@@ -48,7 +48,8 @@ class NodeCopies final : public VolumeCopies {
   asio::awaitable<Status> run(VolumeCopy copy) override;
   std::unique_ptr<VolumeCapture> capture() override;
   VolumeSnapshots& snapshots() override;
-  asio::awaitable<Status> set_spare(std::string volume, bool spare) override;
+  asio::awaitable<Status> mark(std::string volume, data::Order order) override;
+  asio::awaitable<Status> remove(std::string volume, data::Order order) override;
   asio::awaitable<Result<std::string>> why_taken(std::string volume) override;
 
   // Returns the ids under which running backups and restores have mounted their volumes. These ids
@@ -107,6 +108,8 @@ class NodeCopies final : public VolumeCopies {
   // Mounts the volume for a restore, and creates it if it is missing. Fails if the volume lacks
   // space, or has data that may not be replaced.
   asio::awaitable<Result<std::string>> prepare_target(const VolumeCopy& copy, CopyRecord& record);
+  // Whether the restore of a move may replace the files of `volume`. Errors: conflict.
+  asio::awaitable<Result<bool>> may_move_onto(const VolumeCopy& copy, Volume volume);
   // Mounts the volume and returns its path. Idempotent.
   asio::awaitable<Result<std::string>> mount(CopyRecord& record, Access access);
   // Runs the helper program skep-archive to remove the operation's temporary folder from the volume

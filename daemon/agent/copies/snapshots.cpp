@@ -222,12 +222,7 @@ class NodeCopies::Snapshots final : public VolumeSnapshots {
   }
 
   Done discard(std::string volume) override {
-    const auto forget_stopped = [](StoredVolume& row) {
-      row.stopped.clear();
-      return Status();
-    };
-    SKEP_CO_TRY(co_await volumes_.edit(volume, forget_stopped));
-    co_return co_await volumes_.remove(volume, /*force=*/false);
+    return volumes_.discard(volume, has_stopped_on(node_));
   }
 
   Done mark(std::string volume, model::VolumeMark mark) override {
@@ -235,6 +230,8 @@ class NodeCopies::Snapshots final : public VolumeSnapshots {
       if (mark.role != model::VolumeMark::Role::live && !row.holders.empty())
         return fail(ErrorKind::conflict, "a container still has volume " + volume);
       row.mark = mark;
+      // A copy gets the files of whatever data its job has, and its first task says which that is.
+      if (mark.role == model::VolumeMark::Role::copy) set_mark(row, {});
       return {};
     };
     SKEP_CO_TRY(co_await volumes_.edit(volume, set));

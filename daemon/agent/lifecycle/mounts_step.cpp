@@ -62,14 +62,12 @@ class MountsStep final : public ContainerStep {
     for (const model::Mount& mount : all) {
       drivers::ContainerMount made = runtime_mount(mount);
       if (mount.is_volume()) {
-        SKEP_CO_TRY(check_not_spare(mount.source));
         SKEP_CO_TRY(check_not_lost(mount));
         SKEP_CO_TRY(check_not_foreign(mount));
         warn_if_removed(mount);
-        SKEP_CO_TRY_ASSIGN(PublishedVolume volume,
-                           co_await container_.node.volumes.publish(
-                               container_.config.id, mount, container_.config.task_node,
-                               container_.config.volume_driver));
+        const VolumeUser user = user_of(mount.source);
+        SKEP_CO_TRY_ASSIGN(PublishedVolume volume, co_await container_.node.volumes.publish(
+                                                       container_.config.id, mount, user));
         made.source = std::move(volume.path);
         made.volume = std::move(volume.name);
         made.populate = !mount.volume || !mount.volume->no_copy;
@@ -143,16 +141,15 @@ class MountsStep final : public ContainerStep {
                 "the volume " + name + " is taken; choose another name, or declare it as external");
   }
 
-  // Refuses to mount the outdated copy that `volume move` has left on this node, unless the
-  // managers expect the data to be here: at the end of a move, and after `move --no-copy`.
-  Status check_not_spare(const std::string& name) const {
-    const Result<Volume> volume = container_.node.volumes.find(name);
-    if (is_expected(name) || !volume || !volume->labels.contains(kSpareVolumeLabel)) return {};
-    return fail(ErrorKind::conflict,
-                "volume " + name +
-                    " is a spare copy that a move has left here, with old data: bring the volume "
-                    "back with `skep volume move` (--no-copy if its node is lost), or remove this "
-                    "copy to start empty");
+  VolumeUser user_of(const std::string& volume) const {
+    const ContainerConfig& config = container_.config;
+    const auto use = std::ranges::find(config.data, volume, &model::DataUse::name);
+    return {{.is_task = !config.task_node.none(),
+             .use = use == config.data.end() ? nullptr : &*use,
+             .is_expected = is_expected(volume)},
+            config.task_node,
+            config.volume_driver,
+            has_stopped_on(container_.node)};
   }
 
   // Warns if a volume that should already be on this node has been removed, so that the task gets a
@@ -172,7 +169,7 @@ class MountsStep final : public ContainerStep {
     NodeVolumes& volumes = container_.node.volumes;
     SKEP_CO_TRY(co_await volumes.release(container_.config.id));
     for (const std::string& name : container_.config.own_volumes) {
-      const Status gone = co_await volumes.remove(name, /*force=*/false);
+      const Status gone = co_await volumes.erase(name);
       if (gone || gone.error().kind == ErrorKind::not_found) continue;
       if (gone.error().kind != ErrorKind::conflict || !is_used_for_long(name)) co_return gone;
     }

@@ -150,6 +150,7 @@ TaskContainer task_container(const AssignedTask& assigned, const AgentOptions& o
       task.made_for.restart && (task.slot.node || !task.expected_volumes.empty());
   made.config.task_node = task.node;
   made.config.volume_driver = task.volume_driver;
+  made.config.data = task.data;
   made.config.expected_volumes = task.expected_volumes;
   made.config.awaits_expected_volumes = task.awaits_expected_volumes;
   for (const SpecRewrite rewrite : kSpecRewrites) {

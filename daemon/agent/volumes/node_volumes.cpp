@@ -18,6 +18,8 @@
 namespace skep::agent {
 namespace {
 
+constexpr size_t kRemovedVolumesMax = 64;
+
 std::string joined(const std::set<std::string>& ids) {
   return model::join(std::vector<std::string>(ids.begin(), ids.end()), ", ");
 }
@@ -47,14 +49,14 @@ bool is_plain_folder(std::string_view driver, const std::map<std::string, std::s
 }
 
 // Refuses to mount a standby copy, and unseals a volume that is mounted for writing.
-Status heed_mark(StoredVolume& row, const model::Mount& mount) {
+Status heed_mark(StoredVolume& row, const model::Mount& mount, const data::Mounter& mounter) {
   using Role = model::VolumeMark::Role;
-  if (row.mark.role == Role::copy)
+  if (row.mark.role == Role::copy || (row.mark.role == Role::leaving && !mounter.is_task))
     return fail(ErrorKind::conflict,
                 "volume " + row.name +
                     " is a standby copy on this node; take it over with `skep standby promote`, or "
                     "remove it with `skep volume rm`");
-  if (!mount.read_only) row.mark.role = Role::live;
+  if (!mount.read_only || row.mark.role == Role::leaving) row.mark.role = Role::live;
   return {};
 }
 
@@ -87,6 +89,7 @@ NodeVolumes::NodeVolumes(asio::any_io_executor loop, std::vector<NamedVolumeDriv
                          AgentDb& db, async::BlockingWork& disk, NodeEvents& events,
                          const AgentOptions& options, async::CoroutineGroup& background)
     : loop_(loop),
+      db_(db),
       events_(events),
       options_(options),
       table_(loop, db, disk),
@@ -98,6 +101,7 @@ NodeVolumes::NodeVolumes(asio::any_io_executor loop, std::vector<NamedVolumeDriv
 
 Status NodeVolumes::load() {
   SKEP_TRY(table_.load());
+  removed_ = db_.removed_volumes();
   return drivers_.load();
 }
 
@@ -126,8 +130,8 @@ std::set<std::string> NodeVolumes::users(const StoredVolume& row) {
 }
 
 Volume NodeVolumes::shown(const StoredVolume& row) const {
-  Volume volume{row.name, row.driver, row.options, row.labels,  row.created_at,
-                row.path, "local",    users(row),  row.cluster, row.mark};
+  Volume volume{row.name, row.driver, row.options, row.labels, row.created_at, row.path,
+                "local",  users(row), row.cluster, row.mark,   mark_of(row)};
   if (row.mark.role == model::VolumeMark::Role::copy) volume.labels[kStandbyCopyLabel] = "";
   for (const auto& driver : drivers_.all()) {
     if (driver->named.name == row.driver) volume.scope = driver->scope;
@@ -144,8 +148,8 @@ std::vector<std::string> NodeVolumes::drivers() const {
 // --- creating and removing
 
 asio::awaitable<Result<Volume>> NodeVolumes::create(VolumeSpec wish) {
-  SKEP_CO_TRY_ASSIGN(const Volume volume, co_await find_or_create(std::move(wish)));
-  SKEP_CO_TRY(co_await accept(volume.name));
+  SKEP_CO_TRY_ASSIGN(const Volume volume, co_await find_or_create(wish));
+  SKEP_CO_TRY(co_await accept(volume.name, wish.releases_hold));
   co_return volume;
 }
 
@@ -154,12 +158,17 @@ bool NodeVolumes::is_new_on(std::string_view name, model::NodeId node) const {
   return stored && stored->created_for_task_on == node.str();
 }
 
-asio::awaitable<Status> NodeVolumes::accept(std::string name) {
+asio::awaitable<Status> NodeVolumes::accept(std::string name, bool releases_hold) {
+  using State = data::Mark::State;
   const async::NameLocks::Guard lock = co_await table_.lock(name);
   const StoredVolume* stored = table_.find(name);
-  if (!stored || stored->created_for_task_on.empty()) co_return Status();
+  if (!stored) co_return Status();
   StoredVolume row = *stored;
   row.created_for_task_on.clear();
+  const data::Mark mark = mark_of(row);
+  if (mark.state == State::live || (mark.state == State::held && releases_hold))
+    set_mark(row, data::accepted(mark));
+  if (row == *stored) co_return Status();
   co_return co_await table_.commit(std::move(row));
 }
 
@@ -256,6 +265,7 @@ asio::awaitable<Result<StoredVolume>> NodeVolumes::ensure_with_driver(VolumeSpec
   row.mark = wish.mark;
   if (task_node) row.created_for_task_on = task_node.str();
   SKEP_CO_TRY(co_await table_.commit(std::move(row)));
+  update_removed(name, std::nullopt);
   SKEP_CO_TRY(co_await make(name, *chosen, Attempt::first));
   co_return table_.at(name);
 }
@@ -288,6 +298,66 @@ asio::awaitable<Status> NodeVolumes::make(std::string name, Driver& driver, Atte
 
 asio::awaitable<Status> NodeVolumes::remove(std::string name, bool force) {
   const async::NameLocks::Guard lock = co_await table_.lock(name);
+  std::optional<model::RemovedVolume> removal;
+  if (const StoredVolume* stored = table_.find(name);
+      stored && (stored->data.id || !stored->labels.contains(kAnonymousVolumeLabel)))
+    removal = model::RemovedVolume{name, stored->data.id};
+  SKEP_CO_TRY(co_await remove_locked(name, force));
+  if (removal) update_removed(name, removal);
+  co_return Status();
+}
+
+asio::awaitable<Status> NodeVolumes::erase(std::string name) {
+  const async::NameLocks::Guard lock = co_await table_.lock(name);
+  co_return co_await remove_locked(name, /*force=*/false);
+}
+
+asio::awaitable<Status> NodeVolumes::discard(std::string name, HasStopped has_stopped) {
+  const async::NameLocks::Guard lock = co_await table_.lock(name);
+  co_return co_await discard_locked(name, has_stopped);
+}
+
+asio::awaitable<Status> NodeVolumes::erase_on_order(std::string name, data::Order order,
+                                                    HasStopped has_stopped) {
+  // Without all drivers' lists, a volume that isn't in the table may still exist.
+  if (!table_.find(name)) SKEP_CO_TRY(co_await drivers_.await_inventories());
+  const async::NameLocks::Guard lock = co_await table_.lock(name);
+  const StoredVolume* stored = table_.find(name);
+  if (!stored) co_return Status();
+  SKEP_CO_TRY(data::check_removal(name, mark_of(*stored), order));
+  if (order.state == data::Mark::State::live)
+    co_return co_await remove_locked(name, /*force=*/false);
+  co_return co_await discard_locked(name, has_stopped);
+}
+
+std::vector<model::RemovedVolume> NodeVolumes::removed() const {
+  std::vector<model::RemovedVolume> gone = removed_;
+  std::erase_if(gone, [this](const auto& one) { return table_.find(one.name) != nullptr; });
+  return gone;
+}
+
+void NodeVolumes::update_removed(const std::string& name,
+                                 std::optional<model::RemovedVolume> removal) {
+  if (std::erase_if(removed_, [&](const auto& one) { return one.name == name; }) == 0 && !removal)
+    return;
+  if (removal) removed_.push_back(std::move(*removal));
+  if (removed_.size() > kRemovedVolumesMax) removed_.erase(removed_.begin());
+  db_.put_removed_volumes(removed_);
+  options_.description_changed();
+}
+
+asio::awaitable<Status> NodeVolumes::discard_locked(std::string name, HasStopped has_stopped) {
+  const StoredVolume* stored = table_.find(name);
+  if (stored && std::ranges::all_of(stored->holders, [&](const std::string& holder) {
+        return has_stopped && has_stopped(holder);
+      })) {
+    for (const std::string& container : users(*stored))
+      SKEP_CO_TRY(co_await leave(name, container, Leaving::removed));
+  }
+  co_return co_await remove_locked(name, /*force=*/false);
+}
+
+asio::awaitable<Status> NodeVolumes::remove_locked(std::string name, bool force) {
   const auto in_use = [this, &name]() -> Status {
     const StoredVolume* stored = table_.find(name);
     if (!stored || users(*stored).empty()) return {};
@@ -378,28 +448,54 @@ std::string NodeVolumes::name_of(const std::string& container, const model::Moun
   return sha256_hex("volume of " + container + " at " + mount.target);
 }
 
-asio::awaitable<Result<PublishedVolume>> NodeVolumes::publish(std::string container,
-                                                              model::Mount mount,
-                                                              model::NodeId task_node,
-                                                              std::string preferred_driver) {
-  SKEP_CO_TRY(co_await admit(container, mount));
+asio::awaitable<Result<StoredVolume>> NodeVolumes::admit(std::string container, model::Mount mount,
+                                                         const VolumeUser& user) {
   const std::string name = name_of(container, mount);
+  const bool is_for_container = !mount.target.empty();
+  const auto decide = [&](const StoredVolume& row) {
+    const data::Mark mark = mark_of(row);
+    return data::admit(name, options_.hostname, &mark, user.mounter);
+  };
+  // A leftover goes first, because it may have another driver. A standby copy is its feature's to remove.
+  if (const StoredVolume* found = table_.find(name);
+      found && is_for_container && found->mark.role != model::VolumeMark::Role::copy) {
+    SKEP_CO_TRY_ASSIGN(const data::Admission admission, decide(*found));
+    if (admission.discards) {
+      base::log_info("agent", "removing the spare copy of the former volume " + name);
+      SKEP_CO_TRY(co_await discard_locked(name, user.has_stopped));
+    }
+  }
+  VolumeSpec wish = wish_of(name, mount);
+  if (!mount.source.empty()) wish.preferred_driver = user.preferred_driver;
+  Result<StoredVolume> row = co_await ensure(
+      std::move(wish), mount.source.empty() ? container : std::string(), user.task_node);
+  if (!row) co_return fail(row.error().within("create " + name));
+  SKEP_CO_TRY(heed_mark(*row, mount, user.mounter));
+  if (!is_for_container) co_return row;
+  SKEP_CO_TRY_ASSIGN(const data::Admission admission, decide(*row));
+  set_mark(*row, admission.mark);
+  row->labels.erase(kMovedHereLabel);
+  co_return row;
+}
+
+asio::awaitable<Result<PublishedVolume>> NodeVolumes::publish(std::string container,
+                                                              model::Mount mount, VolumeUser user) {
+  const std::string name = name_of(container, mount);
+  if (const auto at = reserved_.find(name); at != reserved_.end() && at->second != container)
+    co_return fail(ErrorKind::busy, "volume " + name + " is being backed up, restored or moved");
   const async::NameLocks::Guard lock = co_await table_.lock(name);
   StoredVolume row;
   if (mount.type == model::MountType::cluster) {
     SKEP_CO_TRY_ASSIGN(row, co_await cluster_.ensure_staged(name, container));
   } else {
-    VolumeSpec wish = wish_of(name, mount);
-    if (!mount.source.empty()) wish.preferred_driver = std::move(preferred_driver);
-    const Result<StoredVolume> made = co_await ensure(
-        std::move(wish), mount.source.empty() ? container : std::string(), task_node);
-    if (!made) co_return fail(made.error().within("create " + name));
-    row = *made;
-    SKEP_CO_TRY(heed_mark(row, mount));
+    SKEP_CO_TRY_ASSIGN(row, co_await admit(container, mount, user));
   }
   SKEP_CO_TRY_ASSIGN(Driver * owner, drivers_.find(row.driver));
   const bool is_new_holder = row.holders.insert(container).second;
+  // After a power loss, a volume with new data must not be a spare copy again.
+  const bool becomes_live = mark_of(row).state != mark_of(table_.at(name)).state;
   if (row != table_.at(name)) SKEP_CO_TRY(co_await table_.commit(row));
+  if (becomes_live) co_await table_.to_disk();
   if (is_new_holder) arriving_.emplace(name, container);
   drivers::PublishVolume holding = publish_request_of(row, container);
   holding.read_only = mount.read_only;
@@ -609,21 +705,6 @@ asio::awaitable<Status> NodeVolumes::set_label(std::string name, std::string key
   SKEP_CO_TRY_ASSIGN(Volume volume, find(name));
   volume.labels[key] = std::move(value);
   co_return co_await relabel(name, volume.labels);
-}
-
-asio::awaitable<Status> NodeVolumes::admit(std::string holder, model::Mount mount) {
-  const std::string name = name_of(holder, mount);
-  if (const auto at = reserved_.find(name); at != reserved_.end() && at->second != holder)
-    co_return fail(ErrorKind::busy, "volume " + name + " is being backed up, restored or moved");
-  Result<Volume> volume = find(name);
-  const bool is_copy = mount.target.empty();
-  if (is_copy || !volume) co_return Status();
-  const bool was_spare = volume->labels.erase(kSpareVolumeLabel) > 0;
-  if (volume->labels.erase(kMovedHereLabel) == 0 && !was_spare) co_return Status();
-  if (was_spare)
-    base::log_info("agent",
-                   "volume " + name + " is no longer a spare copy: " + holder + " mounts it");
-  co_return co_await relabel(name, volume->labels);
 }
 
 // If a restore from a backup was interrupted in the cluster volume mounted at `path`, completes it

@@ -31,6 +31,17 @@ struct PublishedVolume {
   std::string path;  // on the node
 };
 
+// Whether the holder of a volume is a container without a process.
+using HasStopped = std::function<bool(const std::string& holder)>;
+
+// What a mount needs to know of its container. The default suits a standalone container.
+struct VolumeUser {
+  data::Mounter mounter{};
+  model::NodeId task_node{};       // the node of its task
+  std::string preferred_driver{};  // as in VolumeSpec
+  HasStopped has_stopped{};        // for the holders of a leftover that is in its way
+};
+
 class NodeVolumes final : public Volumes {
  public:
   NodeVolumes(asio::any_io_executor loop, std::vector<NamedVolumeDriver> drivers, AgentDb& db,
@@ -56,17 +67,25 @@ class NodeVolumes final : public Volumes {
   // Mounts a volume for `container`, and records that the container uses it. Creates the volume if
   // it is missing. Idempotent. Requires: `mount` is a volume mount. For a cluster volume,
   // `container` must be either the container id of a task that the managers allow to mount it, or
-  // the id of a lease that reserves it for a backup, restore or move. Errors name the volume and
-  // the driver. `task_node` is the node of the container's task, or empty if it is no task's.
-  // `preferred_driver` is as in VolumeSpec.
+  // the id of a lease that reserves it for a backup, restore or move. A mount with a target is a
+  // container's, and data::admit() decides about it. Errors name the volume and the driver.
   asio::awaitable<Result<PublishedVolume>> publish(std::string container, model::Mount mount,
-                                                   model::NodeId task_node = {},
-                                                   std::string preferred_driver = {});
+                                                   VolumeUser user = {});
   // Whether a task has created the volume since this machine became the node `node`, so that it
   // can't hold data from the machine's time as another node.
   bool is_new_on(std::string_view name, model::NodeId node) const;
-  // Records that a person wants tasks to use the volume as it is now, so is_new_on() is false.
-  asio::awaitable<Status> accept(std::string name);
+  // Records that a person wants tasks to use the volume as it is now, so is_new_on() is false. Its mark
+  // is accepted too (data::accepted), unless that is a spare's, or is held and not to be released.
+  asio::awaitable<Status> accept(std::string name, bool releases_hold = false);
+  // Like remove(), for a removal that no person has asked for, and that so isn't reported.
+  asio::awaitable<Status> erase(std::string name);
+  // Like erase(), but stopped containers don't prevent it.
+  asio::awaitable<Status> discard(std::string name, HasStopped has_stopped);
+  // Like erase() for the main copy, and discard() for another, if data::check_removal() agrees.
+  asio::awaitable<Status> erase_on_order(std::string name, data::Order order,
+                                         HasStopped has_stopped);
+  // See NodeDescription::removed_volumes.
+  std::vector<model::RemovedVolume> removed() const;
   // Like create(), but doesn't accept() a volume that exists.
   asio::awaitable<Result<Volume>> find_or_create(VolumeSpec wish);
   // Whether the mount's volume might be a disk that only one node can use at a time. This is
@@ -116,11 +135,6 @@ class NodeVolumes final : public Volumes {
   // Whether an earlier create may have been attempted, with an unknown outcome.
   enum class Attempt : uint8_t { first, repeated };
 
-  // Checks that `holder` may mount the volume. Fails if someone else has reserved the volume for a
-  // backup, restore or move. If the mount is for a container, also removes the labels that `volume
-  // move` has put on the volume, such as kSpareVolumeLabel. A mount without a target path is for a
-  // backup or restore, and leaves the labels in place.
-  asio::awaitable<Status> admit(std::string holder, model::Mount mount);
   // Completes or rolls back an interrupted restore in the cluster volume mounted at `path`. The
   // restore may have run on another node.
   asio::awaitable<Status> recover_files(std::string path, std::string holder);
@@ -135,6 +149,11 @@ class NodeVolumes final : public Volumes {
                                                model::NodeId task_node);
   asio::awaitable<Result<StoredVolume>> ensure_with_driver(VolumeSpec wish, std::string owner,
                                                            model::NodeId task_node);
+  // Like ensure(), for a mount. Returns the row with the marks that it is to have then.
+  asio::awaitable<Result<StoredVolume>> admit(std::string container, model::Mount mount,
+                                              const VolumeUser& user);
+  asio::awaitable<Status> remove_locked(std::string name, bool force);
+  asio::awaitable<Status> discard_locked(std::string name, HasStopped has_stopped);
   asio::awaitable<Status> make(std::string name, Driver& driver, Attempt attempt);
   asio::awaitable<Status> destroy(std::string name, Driver& driver, bool force);
   enum class Leaving : uint8_t { stopped, removed };
@@ -146,16 +165,20 @@ class NodeVolumes final : public Volumes {
 
   // The containers that prevent the volume's removal.
   static std::set<std::string> users(const StoredVolume& row);
+  // Takes `name` off the list of removed volumes, and appends `removal` if there is one.
+  void update_removed(const std::string& name, std::optional<model::RemovedVolume> removal);
   Volume shown(const StoredVolume& row) const;
   void publish_event(const StoredVolume& row, std::string action, model::Labels more);
 
   asio::any_io_executor loop_;
+  AgentDb& db_;
   NodeEvents& events_;
   const AgentOptions& options_;
   VolumeTable table_;
   VolumeDrivers drivers_;
   ClusterVolumes cluster_;
   std::map<std::string, std::string> reserved_;  // by volume: the only user that may mount it
+  std::vector<model::RemovedVolume> removed_;    // oldest first
   // The (volume, container) pairs whose mount hasn't completed, so that no "mount" event has been
   // published for them yet.
   std::set<std::pair<std::string, std::string>> arriving_;

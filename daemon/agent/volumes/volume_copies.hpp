@@ -62,11 +62,12 @@ struct VolumeCopy {
   drivers::Source source;
   VolumeSize needs;      // the space that must be free in the volume
   bool replace = false;  // whether existing data may be replaced
-  // Set if this restore is part of a `volume move`. The restored files are then verified, and may
-  // replace an old copy that an earlier move left on this node. The destination volume gets the
+  // Set if this restore is part of a move. The restored files are then verified, and may replace what
+  // data::may_overwrite() allows. The volume becomes a spare with this order's id and epoch. It gets the
   // labels in `volume.labels`, and its options must equal `volume.options`.
-  bool is_move = false;
-  std::string upload;  // if not empty, the files are marked as the upload with this id
+  std::optional<skep::data::Order> move;
+  bool replaces_upload = false;  // see data::Action
+  std::string upload;            // if not empty, the files are marked as the upload with this id
 };
 
 // What a capture has found at a name.
@@ -115,9 +116,12 @@ class VolumeCopies {
   virtual std::unique_ptr<VolumeCapture> capture() = 0;
   // The result lives as long as this object.
   virtual VolumeSnapshots& snapshots() = 0;
-  // Sets or clears the label that marks a volume as the old copy that `volume move` left behind.
-  // Errors: not_found; conflict if `spare` is true and the volume is in use.
-  virtual boost::asio::awaitable<Status> set_spare(std::string volume, bool spare) = 0;
+  // Changes the volume's mark durably, as data::obey() says. Errors: not_found; conflict, also if a
+  // container runs with a volume that isn't to be live.
+  virtual boost::asio::awaitable<Status> mark(std::string volume, data::Order order) = 0;
+  // Removes the volume if data::check_removal() agrees. Succeeds if it is missing. Must not be cancelled.
+  // Errors: conflict; busy; the driver's.
+  virtual boost::asio::awaitable<Status> remove(std::string volume, data::Order order) = 0;
   // Why the files of a project's folder have become its program's, so that no edit arrives; empty if
   // they haven't. Errors: not_found; those of the storage.
   virtual boost::asio::awaitable<Result<std::string>> why_taken(std::string volume) = 0;

@@ -7,10 +7,23 @@
 
 #include "daemon/agent/agent_db.hpp"
 #include "daemon/agent/options.hpp"
+#include "daemon/agent/volumes/volumes.hpp"
 #include "daemon/base/async/name_locks.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::agent {
+
+// A spare copy also has a label, which is all that users see of a mark, and all that skep 1.0 has stored.
+inline data::Mark mark_of(const StoredVolume& row) {
+  data::Mark mark = row.data;
+  if (row.labels.contains(kSpareVolumeLabel)) mark.state = data::Mark::State::spare;
+  return mark;
+}
+inline void set_mark(StoredVolume& row, data::Mark mark) {
+  row.labels.erase(kSpareVolumeLabel);
+  if (mark.state == data::Mark::State::spare) row.labels[kSpareVolumeLabel] = "";
+  row.data = std::move(mark);
+}
 
 class VolumeTable {
  public:

@@ -20,6 +20,7 @@
 #include <vector>
 
 #include "core/base/result.hpp"
+#include "core/data/marks.hpp"
 #include "core/model/standby.hpp"
 
 namespace skep::agent {
@@ -35,6 +36,7 @@ struct Volume {
   std::set<std::string> holders;  // ids of the containers using it
   bool cluster = false;           // the managers own it; list() leaves it out
   model::VolumeMark mark{};
+  data::Mark data{};
 };
 
 struct VolumeDetails {
@@ -49,13 +51,14 @@ struct VolumeSpec {
   model::Labels labels;
   // If the spec is of a plain volume, a new one gets this driver, unless that fails on this node.
   std::string preferred_driver{};
-  model::VolumeMark mark{};  // for a new volume
+  model::VolumeMark mark{};    // for a new volume
+  bool releases_hold = false;  // an existing volume is accepted even if a move has held it
 };
 
 // Docker's label for anonymous volumes. By default `volume prune` removes only these.
 inline constexpr const char* kAnonymousVolumeLabel = "com.docker.volume.anonymous";
 // Set by skep: Marks the old copy of a volume that `skep volume move` leaves on the source node.
-// The label is removed when a container mounts that copy.
+// No container can mount that copy, unless the volume moves back.
 inline constexpr const char* kSpareVolumeLabel = "skep.spare-copy";
 // Set by skep: Marks the standby copy of a volume that is in use on another node. It can't be mounted.
 inline constexpr const char* kStandbyCopyLabel = "skep.standby-copy";
@@ -68,10 +71,11 @@ class Volumes {
   virtual Result<Volume> find(std::string_view name) const = 0;
 
   // Creates a volume. As in Docker, if one with this name and driver exists, returns it instead,
-  // even if its options differ.
+  // even if its options differ. Any task may then take that as its data, unless it is a spare copy.
   virtual boost::asio::awaitable<Result<Volume>> create(VolumeSpec wish) = 0;
-  // Removes the volume and its data. With `force`, also succeeds if the data is unreachable, the
-  // driver is gone or the volume is unknown. Never removes a volume that a container uses.
+  // Removes the volume and its data for a person, and reports that to the managers. With `force`, also
+  // succeeds if the data is unreachable, the driver is gone or the volume is unknown. Never removes a
+  // volume that a container uses.
   virtual boost::asio::awaitable<Status> remove(std::string name, bool force) = 0;
   // The size of the volume's data in bytes. May be slow.
   virtual boost::asio::awaitable<Result<int64_t>> usage(std::string name) = 0;

@@ -90,7 +90,7 @@ SKEP_TABLE(model::VolumeClaim) = {
     {"Service", SKEP_AT(service)},
     {"Slot", SKEP_AT(slot)},
     {"Volume", SKEP_AT(volume)},
-    {"Hostname", SKEP_AT(hostname)},
+    {"Hostname", SKEP_AT(place.hostname)},
 };
 
 Result<model::VolumeClaim> parse_volume_node(std::string_view text) {

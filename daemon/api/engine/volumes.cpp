@@ -8,6 +8,8 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "core/base/text.hpp"
+#include "core/data/where.hpp"
 #include "core/rules/features.hpp"
 #include "core/rules/mounts.hpp"
 #include "core/rules/roles.hpp"
@@ -18,6 +20,7 @@
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/filters.hpp"
 #include "daemon/api/handler/json_text.hpp"
+#include "daemon/api/handler/lookup.hpp"
 #include "daemon/api/skep/volume_records.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/async/within.hpp"
@@ -154,7 +157,7 @@ std::string cluster_volume_json(const store::View& view, ClusterVolume volume, R
     for (const model::VolumeUser& user : one.users) {
       if (const auto task = store::live_task(view, user))
         users[user.id] = task->service_name + "." + task->slot.str();
-      if (const auto hold = view.get(model::VolumeLeaseId{user.id.bits}))
+      if (const auto hold = view.get(model::OperationId{user.id.bits}))
         users[user.id] = hold->purpose;
     }
   }
@@ -188,6 +191,7 @@ Answer remove_cluster_volume(Context& context, model::VolumeId id, bool force) {
 
 // From this API version on, `prune` skips named volumes by default.
 constexpr unsigned kPruneSparesNamedSince = 42;
+constexpr size_t kVolumeNodesNamedMax = 5;  // in one message
 
 docker_json::VolumeView view_of(const agent::Volume& volume, const Request& request) {
   docker_json::VolumeView view;
@@ -227,6 +231,8 @@ Answer create_volume(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY(model::validate_data_labels(asked.labels));
   if (asked.cluster) co_return co_await create_cluster_volume(context, *asked.cluster);
   agent::VolumeSpec wish{asked.name, asked.driver, asked.options, asked.labels};
+  // In a cluster only the managers know whether a move still needs its hold: see record_made_volume().
+  wish.releases_hold = request.principal.role == Role::admin && !context.control.membership().node;
   SKEP_CO_TRY_ASSIGN(const agent::Volume volume, co_await context.volumes.create(std::move(wish)));
   co_return Response::json(docker_json::volume_to_json(view_of(volume, request)), 201);
 }
@@ -304,9 +310,37 @@ Answer inspect_volume(Context& context, const Request& request, Exchange&) {
   co_return Response::json(std::move(text));
 }
 
+// Fails if this manager lacks the volume and another node has it. "No such volume" would be misleading, and
+// the success of --force false. A request that has named this node comes through a tunnel.
+Status check_not_elsewhere(const Context& context, const Request& request) {
+  const std::string& name = request.parameter("name");
+  const store::View* view = need_store(context).value_or(nullptr);
+  if (!view || request.forwarded || context.volumes.find(name) || model::names_a_bind(name))
+    return {};
+  std::vector<std::string> nodes;
+  for (const data::DataRow& row : data::named(*view, name)) {
+    const store::Row<model::Node> node = view->node(row->node);
+    if (!node || row->state != model::Data::State::live || data::is_lost(*view, *row) ||
+        node->id == context.control.membership().node)
+      continue;
+    // A worker chooses its host name, and the user will paste this into a shell.
+    const std::string& hostname = node->description.hostname;
+    const bool is_usable = model::is_alphanumeric(hostname, "-._") && !hostname.starts_with('-') &&
+                           find_node(*view, hostname).value_or(nullptr) == node;
+    nodes.push_back(is_usable ? hostname : node->id.str());
+    if (nodes.size() > kVolumeNodesNamedMax) nodes.back() = "others";
+    if (nodes.size() > kVolumeNodesNamedMax) break;
+  }
+  if (nodes.empty()) return {};
+  return fail(ErrorKind::conflict, "volume " + name + " isn't on this node, but on " +
+                                       model::join(nodes, ", ") + "; remove it with `skep --node " +
+                                       nodes.front() + " volume rm " + name + "`");
+}
+
 Answer remove_volume(Context& context, const Request& request, Exchange&) {
   if (const auto row = find_cluster_volume(context, request.parameter("name")))
     co_return co_await remove_cluster_volume(context, row->id, request.query_flag("force"));
+  SKEP_CO_TRY(check_not_elsewhere(context, request));
   SKEP_CO_TRY(
       co_await context.volumes.remove(request.parameter("name"), request.query_flag("force")));
   co_return Response::empty(204);
@@ -334,6 +368,7 @@ Result<bool> takes_named(const Filters& filters, const Request& request) {
 // anonymous, unless `named_too` is set.
 bool may_be_pruned(const agent::Volume& volume, const Filters& filters, bool named_too) {
   if (volume.labels.contains(agent::kMovedHereLabel)) return false;  // a task will mount it soon
+  if (volume.data.state == data::Mark::State::held) return false;
   const bool anonymous = volume.labels.contains(agent::kAnonymousVolumeLabel);
   return volume.holders.empty() && volume.driver == model::kLocalVolumeDriver &&
          volume.options.empty() && (anonymous || named_too) && filters.allows_prune(volume.labels);

@@ -166,6 +166,8 @@ extern const Routes kAttachRoutes;
 extern const Routes kArchiveRoutes;
 extern const Routes kVolumeCopyRoutes;
 extern const Routes kVolumeLeaseRoutes;
+extern const Routes kVolumeOperationRoutes;
+extern const Routes kVolumeOrderRoutes;
 extern const Routes kVolumeRecordRoutes;
 extern const Routes kImageRoutes;
 extern const Routes kImageTransferRoutes;

@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/rules/scopes.hpp"
 
+#include "core/data/where.hpp"
 #include "core/requests/stack_rights.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/store/scoped_view.hpp"
@@ -38,7 +39,7 @@ struct MayWrite {
   }
   bool operator()(const manager::LeaseVolumes& write) const {
     return std::ranges::all_of(write.lease.volumes, [&](const std::string& name) {
-      return view.get(model::record_id(write.lease.node, name)) != nullptr;
+      return data::at(view, write.lease.node, name) != nullptr;
     });
   }
 

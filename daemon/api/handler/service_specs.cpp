@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "core/base/text.hpp"
+#include "core/data/where.hpp"
 #include "core/model/stack.hpp"
 #include "core/rules/docker_paths.hpp"
 #include "core/rules/features.hpp"
@@ -20,7 +21,6 @@
 #include "core/rules/scopes.hpp"
 #include "core/rules/service_warnings.hpp"
 #include "core/scheduler/groups.hpp"
-#include "core/store/volume_records.hpp"
 #include "core/update/match.hpp"
 #include "daemon/agent/containers/log_request.hpp"
 #include "daemon/agent/images/task_images.hpp"
@@ -260,7 +260,7 @@ Status settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,
     if (is_nodes_own || model::is_chosen(spec.task.log_driver)) logs.reset();
   }
   if (before) warn_of_anonymous_volumes(*before, spec, warnings);
-  for (std::string& one : model::service_warnings(spec, store::local_in(store)))
+  for (std::string& one : model::service_warnings(spec, data::local_in(store)))
     warnings.push_back(std::move(one));
   for (const model::FeatureRules* feature : model::feature_rules()) {
     if (feature->warn) feature->warn(before, spec, warnings);

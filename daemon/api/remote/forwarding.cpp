@@ -8,11 +8,11 @@
 #include <tuple>
 
 #include "core/base/text.hpp"
+#include "core/data/where.hpp"
 #include "core/model/stack.hpp"
 #include "core/rules/image_reference.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/mounts.hpp"
-#include "core/store/volume_records.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/api/docker_json/same_word.hpp"
 #include "daemon/api/handler/json_text.hpp"
@@ -276,8 +276,8 @@ Result<Response> list_own_volumes(const store::View& rows, const Request& reques
       !filters.empty() && filters != "{}")
     return fail(ErrorKind::invalid, "a user of some stacks can't filter volumes; list them all");
   nlohmann::json list = nlohmann::json::array();
-  for (const store::Row<model::VolumeRecord>& record : store::records_on(rows, node)) {
-    if (record->state != model::VolumeRecord::State::confirmed) continue;
+  for (const store::Row<model::Data>& record : data::on(rows, node)) {
+    if (record->state != model::Data::State::live) continue;
     nlohmann::json& row = list.emplace_back();
     row["Name"] = record->name;
     row["Driver"] = model::volume_driver_name(record->driver ? record->driver->name : "");
@@ -313,8 +313,8 @@ Answer forward_in_scope(const Route& route, Context& context, const Request& req
       to.node = named->id;
     }
     if (route.pattern == "/volumes") co_return list_own_volumes(*rows, request, to.node);
-    const auto record = rows->get(model::record_id(to.node, request.parameter("name")));
-    if (!record || record->state != model::VolumeRecord::State::confirmed)
+    const auto record = data::at(*rows, to.node, request.parameter("name"));
+    if (!record || record->state != model::Data::State::live)
       co_return fail(ErrorKind::not_found, "no such volume: " + request.parameter("name"));
   }
   co_return co_await relay_to_node(context, request, to.node, to.path, exchange, to.check);

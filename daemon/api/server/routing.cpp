@@ -292,6 +292,8 @@ Dispatcher::Dispatcher() {
                                kDiskUsageRoutes,
                                kVolumeCopyRoutes,
                                kVolumeLeaseRoutes,
+                               kVolumeOperationRoutes,
+                               kVolumeOrderRoutes,
                                kPageRoutes,
                                kMetricsRoutes,
                                kPlacementGroupRoutes,

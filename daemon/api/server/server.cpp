@@ -21,6 +21,7 @@
 #include "daemon/api/page/page.hpp"
 #include "daemon/api/server/connection.hpp"
 #include "daemon/api/server/routing.hpp"
+#include "daemon/api/skep/volume_runner.hpp"
 #include "daemon/api/socket/handover.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/async/spawn.hpp"
@@ -178,6 +179,7 @@ ApiServer::ApiServer(asio::io_context& loop, manager::Control& control, agent::N
     : impl_(std::make_unique<Impl>(loop, control, node, drivers, std::move(options))) {
   impl_->recorders.start(record_usage(impl_->context));
   impl_->recorders.start(record_loop_lag(impl_->context));
+  impl_->recorders.start(run_operations(impl_->context, impl_->recorders));
   for (const DaemonFeature* feature : daemon_features()) {
     if (feature->start_with_api) feature->start_with_api(impl_->context, impl_->recorders);
   }

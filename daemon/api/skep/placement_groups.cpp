@@ -23,7 +23,7 @@ std::string print_placement_group(const store::View& store,
     reason["Text"] = model::describe(tie);
     reason["Services"] = services;
   }
-  out["Node"] = site.data ? site.data->claim->hostname : "";
+  out["Node"] = site.data ? site.data->data->hostname : "";
   if (site.node) out["Node"] = site.node->description.hostname;
   out["HasData"] = site.data.has_value();
   out["Problem"] = site.why_apart(store);

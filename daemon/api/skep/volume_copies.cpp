@@ -2,14 +2,14 @@
 //
 //   POST /backup?users=&lease=   sends the volume's files as an archive
 //   POST /measure?users=         like /backup, but only counts the bytes and files
-//   POST /restore?users=&lease=&replace=&move=&like=&bytes=&files=&filled-from=   extracts the body
+//   POST /restore?users=&lease=&replace=&like=&bytes=&files=&filled-from=   extracts the body
 //   POST /check                  runs only the initial checks of /restore, with the same query
-//   POST /spare, DELETE /spare   marks or unmarks the volume as an old copy left by a move
 //
 // `users` says what to do about containers that mount the volume. `lease` is a volume lease's id.
 // NAME may be the escaped path of a bind; a restore takes it for a file if `file=1`. With `plain=1`,
 // the archive of a restore is a tar without zstd. `outer` is VolumeCopy::outer_bind.
-// `move` is the JSON with which to create a moved volume, and `like` the same for a restored one.
+// `like` is the JSON with which to create a volume that is missing. With `planned=1`, the managers
+// don't yet take the files for lost data of that name.
 // agent::VolumeCopy explains the rest.
 //
 // A backup is framed like a container's stdout and stderr, so that an error can follow partial
@@ -40,10 +40,7 @@ Result<agent::VolumeCopy> asked_copy(CopyAction action, const Request& request,
   using enum agent::VolumeUsers;
   std::map<std::string_view, agent::VolumeUsers> rules = {{"refuse", refuse}, {"stop", stop}};
   if (action == CopyAction::measure || action == CopyAction::backup)
-    rules.insert({{"ignore", ignore},
-                  {"warn", warn},
-                  {"refuse-standalone", refuse_standalone},
-                  {"pause", pause}});
+    rules.insert({{"ignore", ignore}, {"warn", warn}, {"pause", pause}});
   const auto rule = rules.find(request.query_value("users"));
   if (rule == rules.end()) return fail(ErrorKind::invalid, "query users: unknown or missing");
   agent::VolumeCopy copy;
@@ -90,13 +87,11 @@ Answer write_volume(Context& context, const Request& request, Exchange& exchange
   copy.needs = {static_cast<uint64_t>(bytes.value_or(0)), static_cast<uint64_t>(files.value_or(0))};
   copy.replace = request.query_flag("replace");
   copy.upload = request.query_value("upload");
-  copy.is_move = !request.query_value("move").empty();
-  const std::string_view settings = request.query_value(copy.is_move ? "move" : "like");
+  const std::string_view settings = request.query_value("like");
   if (!settings.empty()) {
     SKEP_CO_TRY_ASSIGN(const docker_json::VolumeCreate like,
                        docker_json::parse_volume_create(settings));
     copy.volume = {copy.volume.name, like.driver, like.options, like.labels};
-    if (copy.is_move) copy.volume.labels[agent::kSpareVolumeLabel] = "";
     copy.volume.labels[agent::kMovedHereLabel] = "";
   }
   copy.source = [&exchange] { return exchange.read_body(); };
@@ -117,12 +112,6 @@ Answer refill_folder(Context& context, const Request& request, Exchange& exchang
   co_return co_await write_volume<CopyAction::restore>(context, restore, exchange);
 }
 
-Answer mark_spare(Context& context, const Request& request, Exchange&) {
-  SKEP_CO_TRY(
-      co_await context.copies.set_spare(request.parameter("name"), request.method == "POST"));
-  co_return Response::empty(204);
-}
-
 Answer inspect_folder(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const std::string why,
                      co_await context.copies.why_taken(request.parameter("name")));
@@ -140,8 +129,6 @@ const Routes kVolumeCopyRoutes = {
      kStreamedBody, &record_filled_volume},
     {"POST", "/skep/v1/volumes/{name}/check", &write_volume<CopyAction::check>, Role::admin},
     {"GET", "/skep/v1/volumes/{name}/folder", &inspect_folder, kStackDeployOnNode},
-    {"POST", "/skep/v1/volumes/{name}/spare", &mark_spare, Role::admin},
-    {"DELETE", "/skep/v1/volumes/{name}/spare", &mark_spare, Role::admin},
 };
 
 }  // namespace skep::api

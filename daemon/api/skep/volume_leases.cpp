@@ -1,29 +1,26 @@
-// The endpoints for volume leases (core/planner/volumes/leases.hpp) and moves, under /skep/v1.
+// The endpoints for volume leases, which are the holds of core/data/operations.hpp, under /skep/v1.
 //
 //   POST   /volume-leases?volume=&volume=&node=&purpose=&stop=&write=    creates a lease: {"ID"}
 //   POST   /volume-leases/ID/keep        stays open: any input renews the lease, and EOF ends it
 //   GET    /volume-leases/ID             {"Node", "WaitsFor"}; ready once "WaitsFor" is empty
-//   DELETE /volume-leases/ID?moved-to=   ends the lease; fails if it has expired
-//   GET    /volumes/NAME/move?from=&to=  {"From", "Volumes"}: the volumes to lease and copy
+//   DELETE /volume-leases/ID             ends the lease; fails if it has expired
 //   GET    /volume-nodes?volume=         [{"Volume", "Node", "Hostname", "Service", "User"}]: where
 //                                        local volumes are. "User" is the slot that mounts the
 //                                        volume, such as "db.1", or "" if there is none
 //   POST   /volume-nodes                 takes {"Service", "Slot", "Volume", "Hostname"}, and
 //                                        records a slot's volume node in advance
 //
-// `node`, `from`, `to` and `moved-to` are node ids. To move a volume off a node that is down or
-// removed, pass lost=HOSTNAME instead of `from`. An empty HOSTNAME matches any such node.
+// `node` is a node's id.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/planner/volumes/leases.hpp"
+#include "core/data/operations.hpp"
 
 #include <nlohmann/json.hpp>
-#include <set>
 
+#include "core/data/adopt.hpp"
+#include "core/data/where.hpp"
 #include "core/orchestrator/restart.hpp"
 #include "core/rules/roles.hpp"
 #include "core/rules/scopes.hpp"
-#include "core/scheduler/volume_nodes.hpp"
-#include "core/store/volume_records.hpp"
 #include "core/store/volumes.hpp"
 #include "daemon/api/docker_json/stack.hpp"
 #include "daemon/api/handler/context.hpp"
@@ -41,11 +38,12 @@ Result<model::NodeId> queried_node(const Request& request, const std::string& na
   return fail(ErrorKind::invalid, "query " + name + ": not the id of a node");
 }
 
-Result<model::VolumeLease> named_lease(const Context& context, const Request& request) {
+Result<model::Operation> named_lease(const Context& context, const Request& request) {
   SKEP_TRY_ASSIGN(const store::View* store, need_store(context));
-  const auto id = model::VolumeLeaseId::parse(request.parameter("id"));
-  if (const store::Row<model::VolumeLease> hold = id ? store->get(*id) : nullptr;
-      hold && (hold->node || request.principal.role == Role::admin))
+  const auto id = model::OperationId::parse(request.parameter("id"));
+  if (const store::Row<model::Operation> hold = id ? store->get(*id) : nullptr;
+      hold && hold->kind == model::Operation::Kind::hold &&
+      (hold->node || request.principal.role == Role::admin))
     return *hold;
   return fail(ErrorKind::not_found, "the lease on the volume has expired; run the command again");
 }
@@ -65,7 +63,7 @@ Answer create_lease(Context& context, const Request& request, Exchange&) {
       .about("volume", std::string(request.query_value("volume")));
 }
 
-// A lease reserves volumes for a backup, restore or move, and keeps their tasks stopped. This
+// A lease reserves volumes for a backup or restore, and keeps their tasks stopped. This
 // handler renews the lease whenever the client sends something. An open connection alone isn't
 // enough, because a suspended client would then keep the tasks stopped for ever.
 Answer keep_lease(Context& context, const Request& request, Exchange& exchange) {
@@ -80,77 +78,41 @@ Answer keep_lease(Context& context, const Request& request, Exchange& exchange) 
     if (!renewed)
       base::log_warning("api", "a volume lease isn't renewed: " + renewed.error().message);
   }
-  const manager::EndVolumeLease end{renewal.lease.id, model::NodeId()};
+  const manager::EndVolumeLease end{renewal.lease.id};
   if (named_lease(context, request)) SKEP_CO_TRY(co_await context.control.write(end));
   co_return Response::sent();
 }
 
 Answer inspect_lease(Context& context, const Request& request, Exchange&) {
-  SKEP_CO_TRY_ASSIGN(const model::VolumeLease hold, named_lease(context, request));
+  SKEP_CO_TRY_ASSIGN(const model::Operation hold, named_lease(context, request));
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   if (store::is_silent(*store, hold.node))
     co_return fail(ErrorKind::unavailable,
                    "the volume's node is down; bring it back, and run the command again");
   nlohmann::json json;
   json["Node"] = hold.node.str();
-  json["WaitsFor"] = planner::lease_wait_reason(*store, hold);
+  json["WaitsFor"] = data::wait_reason(*store, hold);
   co_return Response::json(json_text(json));
 }
 
 Answer delete_lease(Context& context, const Request& request, Exchange&) {
-  SKEP_CO_TRY_ASSIGN(const model::VolumeLease hold, named_lease(context, request));
-  SKEP_CO_TRY_ASSIGN(const model::NodeId moved_to, queried_node(request, "moved-to"));
-  if (moved_to) SKEP_CO_TRY(model::admin_only(request.principal, "moving a volume"));
-  const manager::EndVolumeLease end{hold.id, moved_to};
+  SKEP_CO_TRY_ASSIGN(const model::Operation hold, named_lease(context, request));
+  const manager::EndVolumeLease end{hold.id};
   SKEP_CO_TRY(co_await context.control.write(end));
-  co_return Response::empty(204).about("moved-to", moved_to ? moved_to.str() : "");
-}
-
-Result<model::NodeId> lost_volume_node(const store::View& store, const std::string& volume,
-                                       std::string_view hostname) {
-  std::set<model::NodeId> nodes;
-  store.each<model::VolumeClaim>([&](const store::Row<model::VolumeClaim>& claim) {
-    if (claim->volume == volume && store::is_silent(store, claim->node) &&
-        (hostname.empty() || hostname == claim->hostname)) {
-      nodes.insert(claim->node);
-    }
-  });
-  if (nodes.size() == 1) return *nodes.begin();
-  return fail(ErrorKind::conflict,
-              nodes.empty()
-                  ? "no service has volume " + volume + " on a node that is down or removed"
-                  : "several lost nodes had volume " + volume + ": name one with --node");
-}
-
-Answer plan_move(Context& context, const Request& request, Exchange&) {
-  SKEP_CO_TRY_ASSIGN(model::NodeId from, queried_node(request, "from"));
-  SKEP_CO_TRY_ASSIGN(const model::NodeId to, queried_node(request, "to"));
-  LargeRead read = co_await LargeRead::begin(context);
-  SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
-  nlohmann::json json;
-  const auto plan = [&]() -> Status {
-    const std::string& name = request.parameter("name");
-    SKEP_TRY_ASSIGN(from,
-                    from ? from : lost_volume_node(*store, name, request.query_value("lost")));
-    SKEP_TRY_ASSIGN(const auto names, planner::volumes_to_move(*store, name, from, to));
-    SKEP_TRY(planner::check_no_copies(*store, names, *store->node(to)));
-    json["Volumes"] = names;
-    json["From"] = from.str();
-    return {};
-  };
-  SKEP_CO_TRY(co_await read.run(plan));
-  co_return Response::json(json_text(json));
+  co_return Response::empty(204);
 }
 
 nlohmann::json volume_node_json(const store::View& store, const model::VolumeClaim& claim) {
   std::vector<std::string> mounted;
   if (const store::Row<model::Service> service = store.service_by_name(claim.service))
-    mounted = store::slot_volumes(store, orchestrator::make_task(*service, claim.slot, {}, {}));
+    mounted = data::slot_volumes(store, orchestrator::make_task(*service, claim.slot, {}, {}));
   const bool is_used = std::ranges::count(mounted, claim.volume) > 0;
-  const store::Row<model::Node> node = scheduler::node_of(store, claim);
+  const model::VolumeClaim::Place place = data::place_of(store, claim);
+  const data::DataRow row = data::of(store, claim);
+  const store::Row<model::Node> node = row ? data::node_of(store, *row) : nullptr;
   return {{"Volume", claim.volume},
-          {"Node", (node ? node->id : claim.node).str()},
-          {"Hostname", claim.hostname},
+          {"Node", (node ? node->id : place.node).str()},
+          {"Hostname", place.hostname},
           {"Service", claim.service},
           {"User", is_used ? claim.service + "." + std::to_string(claim.slot) : ""}};
 }
@@ -163,7 +125,8 @@ Answer list_volume_nodes(Context& context, const Request& request, Exchange&) {
     const std::string_view name = request.query_value("volume");
     nlohmann::json nodes = nlohmann::json::array();
     store->each<model::VolumeClaim>([&](const store::Row<model::VolumeClaim>& claim) {
-      if (name.empty() || name == claim->volume) nodes.push_back(volume_node_json(*store, *claim));
+      if (name.empty() || name == claim->volume)
+        nodes.push_back(volume_node_json(read.whole_store(), *claim));
     });
     text = json_text(nodes);
     return Status();
@@ -176,9 +139,9 @@ Answer list_volume_nodes(Context& context, const Request& request, Exchange&) {
 bool repeats_record(const store::View& store, const store::View& whole,
                     const model::VolumeClaim& claim) {
   const store::Row<model::Service> service = whole.service_by_name(claim.service);
-  return std::ranges::any_of(store::records_named(store, claim.volume), [&](const auto& record) {
-    return record->hostname == claim.hostname && !record->owner.empty() &&
-           record->state == model::VolumeRecord::State::confirmed &&
+  return std::ranges::any_of(data::named(store, claim.volume), [&](const auto& record) {
+    return data::is_on_host(*record, claim.place.hostname) && !record->owner.empty() &&
+           record->state == model::Data::State::live &&
            (service ? whole.spec_of(*service)->owner == record->owner
                     : claim.service.starts_with(record->owner + "_"));
   });
@@ -201,7 +164,6 @@ const Routes kVolumeLeaseRoutes = {
     {"POST", "/skep/v1/volume-leases/{id}/keep", &keep_lease, kStackDeploy, Fresh::required},
     {"GET", "/skep/v1/volume-leases/{id}", &inspect_lease, kStackDeploy, Fresh::preferred},
     {"DELETE", "/skep/v1/volume-leases/{id}", &delete_lease, kStackDeploy, Fresh::required},
-    {"GET", "/skep/v1/volumes/{name}/move", &plan_move, Role::admin, Fresh::required},
     {"GET", "/skep/v1/volume-nodes", &list_volume_nodes, kStackRead, Fresh::preferred},
     {"POST", "/skep/v1/volume-nodes", &record_volume_node, kStackDeploy},
 };

@@ -11,12 +11,14 @@
 
 #include <nlohmann/json.hpp>
 
+#include "core/data/operations.hpp"
+#include "core/data/where.hpp"
 #include "core/model/stack.hpp"
 #include "core/rules/features.hpp"
 #include "core/rules/mounts.hpp"
-#include "core/store/volume_records.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/handler/json_text.hpp"
+#include "daemon/api/skep/volume_orders.hpp"
 #include "daemon/base/log.hpp"
 #include "sdk/os/json.hpp"
 
@@ -34,8 +36,10 @@ asio::awaitable<Status> tell_leader(Context& context, model::VolumeNews news) {
   if (written) co_return Status();
   const Error error =
       written.error().within("the managers can't record volume " + news.record.name);
-  if (!model::data_labels_in(labels).empty() || labels.contains(std::string(model::kSharedLabel)) ||
-      !news.record.owner.empty())
+  // During an upgrade the cluster places tasks, so one would start empty on another node than the files.
+  const bool is_refused = news.kind == NewsKind::filled && error.kind == ErrorKind::precondition;
+  if (is_refused || !model::data_labels_in(labels).empty() ||
+      labels.contains(std::string(model::kSharedLabel)) || !news.record.owner.empty())
     co_return fail(error.kind, error.message + "; repeat the command");
   base::log_warning("api", error.message);
   co_return Status();
@@ -51,23 +55,24 @@ model::VolumeNews news_of(NewsKind kind, const docker_json::VolumeCreate& asked,
 
 asio::awaitable<Status> record_removal(Context& context, std::string name, model::NodeId node) {
   const store::View* store = context.control.store();
-  if (!store || !store->get(model::record_id(node, name))) co_return Status();
+  if (!store || !data::at(*store, node, name)) co_return Status();
   const model::VolumeNews news{NewsKind::removed, {.name = name, .node = node}};
   co_return co_await tell_leader(context, news);
 }
 
 Result<List> select_records(const store::View& store, const Request& request) {
   const std::string_view name = request.query_value("name"), node = request.query_value("node");
-  std::vector<store::Row<model::VolumeRecord>> rows;
-  store.each<model::VolumeRecord>([&](const store::Row<model::VolumeRecord>& row) {
-    if ((name.empty() || name == row->name) && (node.empty() || node == row->node.str()))
+  std::vector<store::Row<model::Data>> rows;
+  store.each<model::Data>([&](const store::Row<model::Data>& row) {
+    if (!row->is_removed() && (name.empty() || name == row->name) &&
+        (node.empty() || node == row->node.str()))
       rows.push_back(row);
   });
-  return list_of(std::move(rows), [&](const store::Row<model::VolumeRecord>& row) {
-    const bool is_expected = row->state == model::VolumeRecord::State::expected;
-    const char* state = store::is_lost(store, *row) ? "lost"
-                        : is_expected               ? "expected"
-                                                    : "confirmed";
+  return list_of(std::move(rows), [&](const store::Row<model::Data>& row) {
+    const bool is_expected = row->state == model::Data::State::expected;
+    const char* state = data::is_lost(store, *row) ? "lost"
+                        : is_expected              ? "expected"
+                                                   : "confirmed";
     const store::Row<model::Node> own = store.node(row->node);
     nlohmann::json json = {{"Name", row->name},
                            {"Node", row->node.str()},
@@ -89,6 +94,20 @@ Result<List> select_records(const store::View& store, const Request& request) {
   });
 }
 
+// Lets containers mount a main copy that is still marked as held or spare, because its node has missed the end of
+// a move. A move that begins meanwhile has a newer epoch, so the node refuses this order then.
+asio::awaitable<Status> release_main_copy(Context& context, std::string name, model::NodeId node) {
+  const store::View* store = context.control.store();
+  const data::DataRow row = store ? data::at(*store, node, name) : nullptr;
+  if (!row || row->epoch == 0 || !data::check_free(*store, {.volumes = {name}, .node = node}))
+    co_return Status();
+  const VolumeOrder order{.volume = name, .order = {.id = row->id, .epoch = row->epoch}};
+  NodeCall call;
+  SKEP_CO_TRY(co_await open_order(call, context, node, "mark", order));
+  SKEP_CO_TRY(volume_outcome(co_await call.finish()));
+  co_return Status();
+}
+
 Answer forget_record(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY(need_store(context));
   model::VolumeNews news{NewsKind::removed, {.name = std::string(request.query_value("name"))}};
@@ -108,18 +127,20 @@ asio::awaitable<Status> record_made_volume(Context& context, const Request& requ
   // Only this request has labels that are an administrator's own. Those of a copy come from a node.
   model::VolumeNews news = news_of(NewsKind::made, *asked, node);
   news.record.owner = model::stack_name(asked->labels);
-  co_return co_await tell_leader(context, news);
+  SKEP_CO_TRY(co_await tell_leader(context, news));
+  co_return co_await release_main_copy(context, asked->name, node);
 }
 
 asio::awaitable<Status> record_filled_volume(Context& context, const Request& request,
                                              model::NodeId node, const Response&) {
-  // The copy of a move counts only once its lease has ended, which moves the row.
-  if (!request.query_value("move").empty() || !request.query_value("lease").empty())
-    co_return Status();
+  if (!request.query_value("lease").empty()) co_return Status();  // a cluster volume
   docker_json::VolumeCreate like = docker_json::parse_volume_create(request.query_value("like"))
                                        .value_or(docker_json::VolumeCreate());
   like.name = request.parameter("name");
-  co_return co_await tell_leader(context, news_of(NewsKind::filled, like, node));
+  // The plan of `skep backup restore` says which lost data the files replace, once all are in place.
+  const bool is_planned = request.query_value("planned") == "1";
+  co_return co_await tell_leader(
+      context, news_of(is_planned ? NewsKind::restored : NewsKind::filled, like, node));
 }
 
 asio::awaitable<Status> record_removed_volume(Context& context, const Request& request,

@@ -1,5 +1,5 @@
 // The recorders (api::Recorder) by which a user's requests about volumes reach the managers' record
-// of where data is (core/model/volume_record.hpp). Only an administrator's request adds a row.
+// of where data is (core/model/data.hpp). Only an administrator's request adds a row.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -165,6 +165,7 @@ std::string changed_lists_field(const ClusterSnapshot* before, const ClusterSnap
   if (!changed_rows<model::Secret>(before, after).empty()) names.push_back("secrets");
   if (!changed_rows<model::Config>(before, after).empty()) names.push_back("configs");
   if (!changed_rows<model::ClusterVolume>(before, after).empty() ||
+      !changed_rows<model::Data>(before, after).empty() ||
       !changed_rows<model::VolumeClaim>(before, after).empty()) {
     names.push_back("volumes");
   }

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "core/base/text.hpp"
+#include "core/data/where.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/networks.hpp"
@@ -55,12 +56,13 @@ std::map<model::Port, std::string> warnings_by_port(const store::View& store) {
 // If `task` replaces a task that ran on another node, appends a warning to `error` for each local
 // volume that was left behind on that node.
 void add_move_warnings(const store::View& store, const model::Task& task, std::string& error) {
-  for (const store::Row<model::VolumeClaim>& claim : store::slot_claims(store, task)) {
+  for (const store::Row<model::VolumeClaim>& claim : data::slot_claims(store, task)) {
     // If the old and the new node have the same host name, they are one machine that has rejoined
     // the cluster, and it probably still has the volume. Don't warn then. If the volume is missing
     // after all, the node itself reports that.
-    if (claim->moved_task == task.id && claim->former_hostname != claim->hostname)
-      model::append_item(error, "; ", model::move_warning(*claim));
+    const std::string hostname = data::place_of(store, *claim).hostname;
+    if (claim->moved_task == task.id && claim->former_hostname != hostname)
+      model::append_item(error, "; ", model::move_warning(*claim, hostname));
   }
 }
 

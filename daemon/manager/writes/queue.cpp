@@ -424,7 +424,7 @@ Status Queue::apply(const raft::Committed& committed) {
     invalidate_planner();
   }
   bytes_since_snapshot_ += committed.entry.bytes->size();
-  const store::Applied applied = store_.apply(committed.entry.index.value, transaction);
+  const store::Applied applied = apply_to_store(committed.entry.index, transaction);
   if (transaction.stepped_from || (!own && transaction.time > now()))
     continue_from_store(own ? in_flight_->proposed_at : base::mono_now());
   events_.applied(applied);
@@ -436,6 +436,17 @@ Status Queue::apply(const raft::Committed& committed) {
     schedule_pump();
   }
   return {};
+}
+
+store::Applied Queue::apply_to_store(raft::Index index, const store::Transaction& transaction) {
+  const store::Row<model::Cluster> cluster = store_.cluster();
+  if (!cluster || cluster->feature_level >= model::kNewestFeatureLevel)
+    return store_.apply(index.value, transaction);
+  BeforeUpgrade before{{store_.applied_index()},
+                       std::make_shared<const store::State>(store_.dump())};
+  store::Applied applied = store_.apply(index.value, transaction);
+  if (store_.cluster()->feature_level > cluster->feature_level) before_upgrade_ = std::move(before);
+  return applied;
 }
 
 // Decodes a snapshot, and returns a function that installs it as the store. load() runs on another

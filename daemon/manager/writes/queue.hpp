@@ -128,6 +128,12 @@ class Queue {
   void check_clock();
   bool leading() const { return leading_; }
   const store::Store& store() const { return store_; }
+  // The state just before the cluster's feature level rose, which may migrate rows.
+  struct BeforeUpgrade {
+    raft::Index index;
+    std::shared_ptr<const store::State> state;  // null: it hasn't risen since the last call
+  };
+  BeforeUpgrade take_before_upgrade() { return std::exchange(before_upgrade_, {}); }
   // Snapshots and compacts the current log as soon as possible.
   void snapshot_soon();
   RaftMember& member() { return *member_; }
@@ -140,6 +146,7 @@ class Queue {
   void stop();
 
  private:
+  store::Applied apply_to_store(raft::Index index, const store::Transaction& transaction);
   using Answer = std::function<void(const Result<std::string>&)>;
   struct Waiting {
     Asked request;
@@ -191,6 +198,7 @@ class Queue {
   Events events_;
   std::unique_ptr<RaftMember> member_;
   store::Store store_;
+  BeforeUpgrade before_upgrade_;
   planner::Planner planner_;
   std::list<Waiting> waiting_;
   size_t alone_ = 0;  // requests left to plan one by one

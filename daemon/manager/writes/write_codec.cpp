@@ -111,7 +111,11 @@ void fields(auto& visit, Is<ChangeScope> auto& value) {
 
 void fields(auto& visit, Is<EndVolumeLease> auto& value) {
   visit(OrNone{value.id}, SKEP_WIRE(id));
-  visit(OrNone{value.moved_to}, SKEP_WIRE(node));
+  // A manager of 1.0 commits a move so. After a success, its client would mark the live copy as a spare.
+  if constexpr (kReads<decltype(visit)>) {
+    if (!visit.from.node().empty())
+      visit.status = fail(ErrorKind::precondition, "nothing was moved: finish the upgrade first");
+  }
 }
 
 void fields(auto& visit, Is<RemoveNode> auto& value) {
@@ -221,6 +225,7 @@ void fields(auto& visit, Is<Write> auto& value) {
   SKEP_WRITE(model::StackChange, change_stack, FromModel{write});
   SKEP_WRITE(model::FeatureRequest, feature_request, OfFeature{write});
   SKEP_WRITE(model::VolumeNews, volume_news, FromModel{write});
+  SKEP_WRITE(model::OperationChange, change_operation, FromModel{write});
   SKEP_WRITE(CreateFile<model::Config>, create_config, write);
   SKEP_WRITE(UpdateFile<model::Config>, update_config, write);
   SKEP_WRITE(RemoveFile<model::Config>, remove_config, write);

@@ -6,7 +6,8 @@
 
 #include <algorithm>
 
-#include "core/planner/volumes/leases.hpp"
+#include "core/data/changes.hpp"
+#include "core/data/operations.hpp"
 #include "core/requests/feature_level.hpp"
 #include "core/requests/file_requests.hpp"
 #include "core/requests/job_requests.hpp"
@@ -17,7 +18,6 @@
 #include "core/requests/volume_requests.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/service_warnings.hpp"
-#include "core/store/volume_records.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::manager {
@@ -121,7 +121,7 @@ struct Performer {
     SKEP_TRY_ASSIGN(const model::ServiceId made, requests::create_service(draft, write.spec, ids));
     // Log the warnings. The API's answer has them too, but `docker stack deploy` discards them when
     // it creates a service.
-    for (const std::string& warning : model::service_warnings(write.spec, store::local_in(draft))) {
+    for (const std::string& warning : model::service_warnings(write.spec, data::local_in(draft))) {
       base::log_warning("manager", "service " + write.spec.name + ": " + warning);
     }
     return made.str();
@@ -130,7 +130,7 @@ struct Performer {
     return nothing(requests::change_stack(draft, write, ids));
   }
   Result<std::string> operator()(const ClaimVolume& write) {
-    return nothing(requests::claim_volume(draft, write.claim));
+    return nothing(data::claim_at(draft, write.claim, ids, now));
   }
   Result<std::string> operator()(const PromoteCanary& write) {
     return nothing(requests::promote_canary(draft, write.service));
@@ -182,7 +182,7 @@ struct Performer {
     return nothing(model::apply_feature_request(draft, write, ids, now));
   }
   Result<std::string> operator()(const model::VolumeNews& write) {
-    return nothing(requests::note_volume(draft, write));
+    return nothing(data::note(draft, write, ids, now));
   }
   Result<std::string> operator()(const AddUser& write) {
     return nothing(requests::add_user(draft, write.added));
@@ -205,10 +205,13 @@ struct Performer {
     return requests::change_volume(draft, write, ids, now).map(&model::VolumeId::str);
   }
   Result<std::string> operator()(const LeaseVolumes& write) {
-    return planner::lease_volumes(draft, write.lease, ids, now).map(&model::VolumeLeaseId::str);
+    return data::take_hold(draft, write.lease, ids, now).map(&model::OperationId::str);
   }
   Result<std::string> operator()(const EndVolumeLease& write) {
-    return nothing(planner::end_volume_lease(draft, write.id, write.moved_to));
+    return nothing(data::end_hold(draft, write.id));
+  }
+  Result<std::string> operator()(const model::OperationChange& write) {
+    return data::change_operation(draft, write, ids, now).map(&model::OperationId::str);
   }
   Result<std::string> operator()(const AdmitNode& write) {
     requests::admit_node(draft, write.node, write.role, write.availability,
@@ -263,6 +266,17 @@ Result<std::string> Performer::operator()(const JoinGroup& write) {
   return made;
 }
 
+// Older managers would drop what this version writes about data.
+Status check_data_is_migrated(const Write& write, const store::View& view) {
+  const auto* hold = std::get_if<LeaseVolumes>(&write);
+  if (std::holds_alternative<model::OperationChange>(write) ||
+      std::holds_alternative<model::VolumeNews>(write) ||
+      std::holds_alternative<ClaimVolume>(write) ||
+      (hold && (hold->lease.writes || hold->lease.lasting)))
+    return requests::needs_level(view, model::FeatureLevel::data_ids, "a change of a volume");
+  return {};
+}
+
 }  // namespace
 
 bool needs_disk_space(const Write& write, const store::View& view) {
@@ -271,6 +285,7 @@ bool needs_disk_space(const Write& write, const store::View& view) {
 
 Result<std::string> perform(const Write& write, store::Draft& draft, const GroupFacts& facts,
                             model::IdSource& ids, model::WallTime now) {
+  SKEP_TRY(check_data_is_migrated(write, draft));
   return std::visit(Performer{draft, facts, ids, now}, write);
 }
 
@@ -281,7 +296,7 @@ Status readable_by_all(const Write& write, const store::View& view) {
   if (const auto* update = std::get_if<UpdateService>(&write)) {
     return requests::spec_is_readable(view, update->spec);
   }
-  return {};
+  return check_data_is_migrated(write, view);
 }
 
 }  // namespace skep::manager

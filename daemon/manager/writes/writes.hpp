@@ -114,16 +114,15 @@ struct RemoveImage {
 // Reserves volumes for a backup, a restore or a move. If `lease` has an id, renews that existing
 // reservation instead.
 struct LeaseVolumes {
-  model::VolumeLease lease;
+  model::Operation lease;
 };
 struct EndVolumeLease {
-  model::VolumeLeaseId id;
-  model::NodeId moved_to{};  // none: the data stays
+  model::OperationId id;
 };
 // For `skep import`: records which machine holds the local volume of a service's replica (slot),
 // before that replica has run there.
 struct ClaimVolume {
-  model::VolumeClaim claim;  // see requests::claim_volume()
+  model::VolumeClaim claim;  // see data::claim_at()
 };
 struct AdmitNode {
   model::NodeId node;
@@ -153,9 +152,9 @@ using Write =
     std::variant<UpdateCluster, UpdateNode, RemoveNode, CreateService, UpdateService, RemoveService,
                  AdmitNode, JoinGroup, LeaveGroup, AddUser, RemoveUser, ChangeScope, AddImage,
                  RemoveImage, model::VolumeChange, LeaseVolumes, EndVolumeLease, ClaimVolume,
-                 model::StackChange, model::FeatureRequest, model::VolumeNews, PromoteCanary,
-                 RebalanceService, RunJob, RollbackService, CreateNetwork,
-                 RemoveNetwork SKEP_FILE_KINDS(SKEP_FILE_WRITES)>;
+                 model::StackChange, model::FeatureRequest, model::VolumeNews,
+                 model::OperationChange, PromoteCanary, RebalanceService, RunJob, RollbackService,
+                 CreateNetwork, RemoveNetwork SKEP_FILE_KINDS(SKEP_FILE_WRITES)>;
 #undef SKEP_FILE_WRITES
 
 // What the leader knows about the raft members, beyond what the store records.

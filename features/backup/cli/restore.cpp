@@ -107,6 +107,10 @@ Result<int> abandon_restores(const Daemon& daemon, const RestoreFlags& flags,
   SKEP_TRY_ASSIGN(
       const auto marks,
       daemon.get(kBackupsPath + "/restores").and_then(&decode<std::vector<RestoreMark>>));
+  if (std::ranges::any_of(marks, &RestoreMark::is_running))
+    return fail(ErrorKind::busy,
+                "a restore is still running, and only one that has failed can be abandoned; "
+                "`skep status` shows when it has ended");
   if (marks.empty()) say("No restore is unfinished.");
   for (const RestoreMark& mark : marks) {
     if (!flags.wait.dry_run) SKEP_TRY(daemon.del("/skep/v1/volume-leases/" + mark.id));
@@ -189,7 +193,7 @@ void add_restore_command(const cli::Command& group, const Daemon& daemon) {
   command.flag("--allow-empty", flags.allow_empty, "Also start services whose data has no backup");
   command.list("--substitute", flags.substitutes, "list",
                "Choose the node that replaces a lost one (OLD=NEW)");
-  command.flag("--abandon", flags.abandon, "Let tasks start after an interrupted restore");
+  command.flag("--abandon", flags.abandon, "Let tasks start after a restore has failed");
   command.flag("--dry-run", flags.wait.dry_run, "Only show what would be restored, and where");
   flags.wait.declare(command);
   flags.repository.add_to(command);

@@ -52,13 +52,32 @@ Result<agent::VolumeCopy> copy_for(const CaptureRequest& request, api::Exchange&
   return copy;
 }
 
-asio::awaitable<Result<CaptureNote>> answer(agent::VolumeCapture& capture, std::string line,
+// What no task would be given must not displace the data's last good copy.
+Status check_is_meant(const agent::Volumes& volumes, const CaptureRequest& request) {
+  const Result<agent::Volume> found = volumes.find(request.name);
+  if (!found || !request.data) return {};
+  const model::DataUse use{request.name, request.data, request.epoch, /*has_files=*/true};
+  const Result<data::Admission> admitted = data::admit(
+      request.name, "", &found->data, {.is_task = true, .use = &use, .is_expected = true});
+  // A move's hold keeps only writers away.
+  if (admitted || admitted.error().kind == ErrorKind::busy) return {};
+  return fail(ErrorKind::conflict,
+              found->data.state == data::Mark::State::spare
+                  ? "its node has only the spare copy of a move; see `skep volume ls --all-nodes`"
+                  : "its node has other data under that name; restore it, or accept those files "
+                    "with `skep --node NODE volume create " +
+                        request.name + "`");
+}
+
+asio::awaitable<Result<CaptureNote>> answer(const agent::Volumes& volumes,
+                                            agent::VolumeCapture& capture, std::string line,
                                             const api::Request& asker, api::Exchange& exchange) {
   SKEP_CO_TRY_ASSIGN(const CaptureRequest request, decode_text<CaptureRequest>(line));
   CaptureNote note;
   switch (request.op) {
     case CaptureRequest::Op::add: {
       api::audit(asker, "copies from volume " + model::printable(request.name));
+      SKEP_CO_TRY(check_is_meant(volumes, request));
       SKEP_CO_TRY_ASSIGN(agent::VolumeCopy copy, copy_for(request, exchange));
       SKEP_CO_TRY_ASSIGN(const agent::CapturedVolume found, co_await capture.add(std::move(copy)));
       static_assert(static_cast<int>(CaptureNote::Type::special) ==
@@ -80,8 +99,8 @@ asio::awaitable<Result<CaptureNote>> answer(agent::VolumeCapture& capture, std::
   co_return note;
 }
 
-asio::awaitable<Status> serve_capture(agent::VolumeCapture& capture, const api::Request& asker,
-                                      api::Exchange& exchange) {
+asio::awaitable<Status> serve_capture(const agent::Volumes& volumes, agent::VolumeCapture& capture,
+                                      const api::Request& asker, api::Exchange& exchange) {
   for (std::string input; input.size() <= kCaptureLineBytesMax;) {
     const auto limit = capture.holds_containers() ? kIdleWhilePaused : kIdleWhileRunning;
     const size_t end = input.find('\n');
@@ -92,7 +111,7 @@ asio::awaitable<Status> serve_capture(agent::VolumeCapture& capture, const api::
       continue;
     }
     const Result<CaptureNote> done =
-        co_await answer(capture, input.substr(0, end), asker, exchange);
+        co_await answer(volumes, capture, input.substr(0, end), asker, exchange);
     input.erase(0, end + 1);
     // After a stalled write, the connection may be in the middle of a frame.
     if (!done && done.error().kind == ErrorKind::cancelled) break;
@@ -110,7 +129,8 @@ api::Answer post_capture(api::Context& context, const api::Request& request,
                          api::Exchange& exchange) {
   if (!co_await exchange.hijack(api::kMultiplexed)) co_return api::Response::sent();
   const std::unique_ptr<agent::VolumeCapture> capture = context.copies.capture();
-  const Status served = co_await async::catching(serve_capture(*capture, request, exchange));
+  const Status served =
+      co_await async::catching(serve_capture(context.volumes, *capture, request, exchange));
   co_await capture->end();
   SKEP_CO_TRY(served);
   co_return api::Response::sent();

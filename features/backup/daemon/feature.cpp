@@ -13,7 +13,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "features/backup/feature.hpp"
 
-#include "core/rules/local_volumes.hpp"
 #include "daemon/api/metrics/exposition.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/clock.hpp"
@@ -58,21 +57,11 @@ api::Answer turn_off(api::Context& context, const api::Request&, api::Exchange&)
 }
 
 Result<api::List> select_coverage(const store::View& store, const api::Request&) {
-  std::map<std::string, model::BackupCopy> copies;
   if (!store.cluster()) return api::List();
-  for (const model::BackupCopy& copy : store.cluster()->backups.copies) copies[copy.key] = copy;
-  return api::list_of(holdings(store), [&store, copies](const Holding& holding) mutable {
+  const KnownCopies copies(store.cluster()->backups);
+  return api::list_of(holdings(store), [&store, copies](const Holding& holding) {
     const Item& item = holding.item;
-    const store::Row<model::VolumeClaim> claim =
-        item.holders.empty() ? nullptr
-                             : store.get(model::claim_id({.service_name = item.holders[0].service,
-                                                          .slot = item.holders[0].slot},
-                                                         item.name));
-    // A volume that has moved since was saved on its former node.
-    Item former = item;
-    for (const auto& node : store.nodes_by_name(claim ? claim->former_hostname : ""))
-      former.node = node->id;
-    const model::BackupCopy& copy = copies[copies[item.key()].time ? item.key() : former.key()];
+    const model::BackupCopy copy = copies.of(item);
     const auto has_command = [&](const model::ServiceMount& mount) {
       return !choice_of(mount, item.name).command.empty();
     };
@@ -85,8 +74,10 @@ Result<api::List> select_coverage(const store::View& store, const api::Request&)
 
 Result<api::List> select_marks(const store::View& store, const api::Request&) {
   std::vector<RestoreMark> marks;
-  store.each<model::VolumeLease>([&](const store::Row<model::VolumeLease>& lease) {
-    if (lease->lasting) marks.push_back({lease->id.str(), lease->purpose, lease->volumes});
+  store.each<model::Operation>([&](const store::Row<model::Operation>& lease) {
+    if (lease->lasting)
+      marks.push_back(
+          {lease->id.str(), lease->purpose, lease->volumes, has_running_restore(store, *lease)});
   });
   return api::list_of(std::move(marks), &encode_text<RestoreMark>);
 }

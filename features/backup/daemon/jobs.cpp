@@ -1,7 +1,8 @@
 // Starts the program skep-backup, for a user or for the schedule, and stores what it reports.
 //
-// A job is killed if its client leaves. Its response is framed like a container's output: stderr has
-// the job's lines for the user, and stdout has its JobReport. See docs/internals/decisions/0138.
+// A job is killed if its client leaves, except for a restore, which alone can't be cut short without harm.
+// Its response is framed like a container's output: stderr has the job's lines for the user, and stdout has
+// its JobReport. See docs/internals/decisions/0138.
 // SPDX-License-Identifier: Apache-2.0
 #include <boost/asio/posix/stream_descriptor.hpp>
 
@@ -31,8 +32,9 @@ constexpr std::chrono::seconds kProgressPeriod{30};  // between two writes of it
 constexpr std::chrono::seconds kRetryDelay{1};
 // The schedule is in wall time, and nothing reports that the clock was set.
 constexpr std::chrono::minutes kScheduleWaitMax{1};
-constexpr int kOutcomeTriesMax = 30;  // a second apart, which outlasts an election
-const std::string kTurn = "backups";  // the lock of the job that runs on this node
+constexpr int kOutcomeTriesMax = 30;                 // a second apart, which outlasts an election
+const std::string kTurn = "backups";                 // the lock of the job that runs on this node
+const std::string kRestoreTurn = "backups/restore";  // held as well if that job is a restore
 
 // Completes a user's request with what the job needs of this node and its cluster.
 Result<Job> job_for(const Context& context, JobRequest request) {
@@ -149,7 +151,7 @@ JobAnswer make_backup(Context& context, model::Backups begun, Exchange* client) 
   }
   for (const Item& one : report.gone) {
     const model::VolumeNews news{model::VolumeNews::Kind::gone,
-                                 {.name = one.name, .node = one.node}};
+                                 {.id = one.data, .name = one.name, .node = one.node}};
     std::ignore = co_await context.control.write(news);  // the next backup finds it again
   }
   // If no try succeeds, advance() records the run as failed.
@@ -211,15 +213,37 @@ JobAnswer set_up(Context& context, JobRequest request, Exchange& client) {
   co_return JobReport();
 }
 
+// Runs a restore to its end. The log gets the outcome, because the client may have left by then.
+JobAnswer see_restore_through(Context& context, Job job, Exchange& client) {
+  const async::NameLocks::Guard turn = co_await context.shared.feature_locks.hold(kRestoreTurn);
+  const Result<JobReport> report = co_await run_job(context, job, &client, std::nullopt);
+  const std::string failure = report ? report->failure : report.error().message;
+  if (!failure.empty()) {
+    base::log_warning("backup", "a restore has failed: " + failure);
+    co_return report;
+  }
+  for (const std::string& text : report->left_out)
+    base::log_warning("backup", "not restored: " + text);
+  base::log_info("backup", "a restore has ended");
+  co_return report;
+}
+
 JobAnswer carry_out(Context& context, JobRequest request, Exchange& client) {
   if (request.action == Action::init) co_return co_await set_up(context, request, client);
   SKEP_CO_TRY_ASSIGN(const Job job, job_for(context, request));
   if (request.action == Action::ls) co_return co_await attend_job(context, job, &client);
-  const auto busy = fail(ErrorKind::busy,
-                         "a backup, a check or a restore is running; try again when it has ended");
+  if (context.shared.feature_locks.is_held(kRestoreTurn))
+    co_return fail(ErrorKind::busy,
+                   "a restore is running, and goes on without its command; this manager's log will "
+                   "have its outcome");
+  const auto busy =
+      fail(ErrorKind::busy, "a backup or a check is running; try again when it has ended");
   if (context.shared.feature_locks.is_held(kTurn)) co_return busy;
   const async::NameLocks::Guard turn = co_await context.shared.feature_locks.hold(kTurn);
-  if (request.action == Action::restore) co_return co_await attend_job(context, job, &client);
+  if (request.action == Action::restore && request.dry_run)
+    co_return co_await attend_job(context, job, &client);
+  if (request.action == Action::restore)
+    co_return co_await see_restore_through(context, job, client);
   SKEP_CO_TRY_ASSIGN(model::Backups state, stored_backups(context));
   if (state.running_on) co_return busy;
   if (request.action == Action::run) {

@@ -4,8 +4,8 @@
 // blobs, and repeats the request with those targets and the ones that have failed. If the plan has
 // prerequisites, a request before these meets them.
 // SPDX-License-Identifier: Apache-2.0
+#include "core/data/early.hpp"
 #include "core/rules/image_reference.hpp"
-#include "core/store/early_volumes.hpp"
 #include "core/store/state_codec.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/random_ids.hpp"
@@ -52,7 +52,7 @@ Result<Merge> plan_merge(std::string_view body, const store::View& view, model::
   store::Store saved;
   saved.load(archive.manifest.index.value, std::move(state));
   if (!saved.cluster()) return fail(ErrorKind::invalid, "the snapshot holds no cluster");
-  store::complete_early_rows(saved);
+  data::complete_early_rows(saved);
   complete_first_manifest(asked.manifest, saved);
   if (saved.cluster()->feature_level > view.cluster()->feature_level)
     return fail(ErrorKind::conflict, "the backup is from a newer skep; upgrade the managers first");
@@ -60,10 +60,7 @@ Result<Merge> plan_merge(std::string_view body, const store::View& view, model::
   SKEP_TRY_ASSIGN(RestorePlan plan,
                   plan_restore({saved, asked.manifest, view, asked.wish, now}, ids));
   if (!asked.filled) return Merge{.plan = std::move(plan), .prepares = asked.prepares};
-  const auto is_same = [](const Target& a, const Target& b) {
-    return a.entry == b.entry && a.name == b.name && a.node == b.node;
-  };
-  if (!std::ranges::equal(*asked.filled, plan.targets, is_same))
+  if (!fill_the_same(asked.wish.failed, *asked.filled, plan.targets))
     return fail(ErrorKind::conflict, "the nodes have changed meanwhile; repeat the command");
   std::vector<manager::Write> writes = first_writes(plan, *view.cluster());
   return Merge{std::move(plan), /*makes_writes=*/true, std::move(writes)};
@@ -107,11 +104,10 @@ asio::awaitable<Status> make_writes(api::Context& context, api::Exchange& exchan
     if (made) plan.stacks.push_back(stack);
     if (!made) plan.leave_out("service " + stack.services[0].name + ": " + made.error().message);
   }
-  for (const model::VolumeLease& lease : plan.evictions) {
+  for (const model::Operation& lease : plan.evictions) {
     const manager::LeaseVolumes begin{lease};
     SKEP_CO_TRY_ASSIGN(const std::string id, co_await context.control.write(begin));
-    const manager::EndVolumeLease end{
-        model::VolumeLeaseId::parse(id).value_or(model::VolumeLeaseId())};
+    const manager::EndVolumeLease end{model::OperationId::parse(id).value_or(model::OperationId())};
     SKEP_CO_TRY(co_await context.control.write(end));
   }
   co_return Status();

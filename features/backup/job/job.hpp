@@ -25,7 +25,9 @@ void tell_progress(const std::string& line);
 // "1.2GB of 3GB".
 std::string share_text(uint64_t done_bytes, uint64_t total_bytes);
 
-Result<JobReport> save_backup(const Work& work);     // save.cpp
-Result<JobReport> restore_backup(const Work& work);  // restore.cpp
+// `own_folder` is the job's working directory.
+Result<JobReport> open_or_create(const Work& work, const std::string& own_folder);  // init.cpp
+Result<JobReport> save_backup(const Work& work);                                    // save.cpp
+Result<JobReport> restore_backup(const Work& work);                                 // restore.cpp
 
 }  // namespace skep::backup

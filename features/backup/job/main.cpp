@@ -2,6 +2,7 @@
 // What it writes to standard error is for the user.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
+#include <poll.h>
 #include <sched.h>
 #include <signal.h>
 #include <sys/mount.h>
@@ -23,22 +24,6 @@ namespace {
 constexpr int kReportFile = 3;
 // A scheduled backup outwaits the lock of a machine that has died, which restic gives 30 minutes.
 constexpr std::chrono::minutes kScheduledLockWait{35};
-
-Result<JobReport> open_or_create(const Work& work, const std::string& own_folder) {
-  // A repository in the job's own folder, which is in memory, would vanish at once.
-  if ((work.job.request.repository.location + "/").starts_with(own_folder + "/"))
-    return fail(ErrorKind::invalid, "skepd uses " + own_folder + " itself; choose another folder");
-  const Status reached = work.restic.reach();
-  if (!reached && reached.error().kind == ErrorKind::unavailable)
-    return fail(reached.error().within(
-        "nothing was created; make sure that the manager may read that location"));
-  // `restic init` of 0.14 overwrites the key to all backups in a bucket that it fails to read.
-  if (!reached && reached.error().kind != ErrorKind::not_found) return fail(reached.error());
-  if (!reached) SKEP_TRY(work.restic.run({"init"}));
-  keep_reserve(work);
-  tell(reached ? "Opened the existing repository." : "Created the repository.");
-  return JobReport();
-}
 
 // Covers `folder` with a file system in memory that ends with this process, and enters it. So the
 // cluster's keys reach no disk, as autolock promises.
@@ -96,6 +81,8 @@ void tell(const std::string& line) {
 void tell_progress(const std::string& line) {
   thread_local model::WallTime shown_at;
   if (std::chrono::abs(cli::now() - shown_at) < std::chrono::milliseconds(100)) return;
+  // A client that has stopped reading must not hold up a restore, whose services are down.
+  if (pollfd output{STDERR_FILENO, POLLOUT, 0}; ::poll(&output, 1, 0) == 0) return;
   shown_at = cli::now();
   tell(kProgressMark + line);
 }

@@ -52,6 +52,10 @@ Error restic_failure(const std::string& errors) {
   if (has("failed to execute restic"))
     return {ErrorKind::precondition, "restic isn't installed on the manager"};
   if (has("wrong password")) return {ErrorKind::denied, "the password doesn't open the repository"};
+  if (has("config or key ") && has(" is damaged"))
+    return {ErrorKind::denied,
+            "the repository's file `config` doesn't fit its key; put the right one back"};
+  if (has("repository already contains")) return Restic::remains_found();
   if (has("no space left on device") || has("quota exceeded") || has("minimum free d")) {
     return {ErrorKind::exhausted,
             "the repository's disk or the manager's is full; make room with `skep backup prune` or "
@@ -190,6 +194,19 @@ Status Restic::reach() const {
     return Error{ErrorKind::deadline,
                  "the repository didn't open within a minute: " + error.message};
   });
+}
+
+Result<bool> Restic::init_looks_for_remains() const {
+  SKEP_TRY_ASSIGN(const std::string text, run({"version"}));  // "restic 0.14.0 compiled with ..."
+  const Words parts = model::split(text, '.');
+  return parts.size() > 1 && parts[0] == "restic 0" &&
+         model::parse_number<uint16_t>(parts[1]).value_or(0) >= 17;
+}
+
+Error Restic::remains_found() {
+  return {ErrorKind::conflict,
+          "nothing was created, because that location has files of a repository that has lost its "
+          "file `config`; put that back, or choose another location"};
 }
 
 Result<std::string> Restic::attempt(const Words& words,

@@ -31,6 +31,10 @@ class Restic {
   // nothing. Errors: denied for a wrong password; not_found only if the store has said that there is
   // no repository; deadline; unavailable.
   Status reach() const;
+  // Whether `restic init` itself refuses a location with keys or snapshots, as it does since 0.17.
+  Result<bool> init_looks_for_remains() const;
+  // The error of such a refusal.
+  static Error remains_found();
   // Runs `restic WORDS`, and returns its standard output. restic skips a snapshot that it can't read,
   // and still exits with 0. That is an error here, unless `skipped` is given to get restic's reason.
   Result<std::string> run(const Words& words, std::string* skipped = nullptr) const;

@@ -95,7 +95,14 @@ Status upload_from_backup(const Restic& restic, const Copy& copy, const cli::Dae
 struct Refill {
   Target target;
   cli::VolumeSite site;
-  std::string query = "users=stop&plain=1&slow=1";
+  std::string query = "users=stop&plain=1&slow=1&planned=1";
+
+  // Those whose tasks may mount it.
+  std::vector<model::NodeId> nodes() const {
+    std::vector<model::NodeId> all = target.other_nodes;
+    all.insert(all.begin(), target.node);
+    return all;
+  }
 };
 
 class RestoreRun {
@@ -122,7 +129,10 @@ class RestoreRun {
       for (const Refill& one : refills_) tell(verb + one.target.title() + ".");
       SKEP_TRY_ASSIGN(plan_, merge());
     } else {
-      SKEP_TRY(carry_out());
+      SKEP_TRY(carry_out().map_error([&](Error error) {
+        if (is_marked_) tell("WARNING: " + unfinished_restore_advice(options_to_repeat()) + ".");
+        return error;
+      }));
     }
     std::set<std::string> images;  // a name may have several builds
     for (const RestoredImage& one : plan_.images) {
@@ -307,27 +317,69 @@ class RestoreRun {
                       (is_spare ? "" : ", or --skip-existing to use it as it is"));
     }
     if (is_done) restored_.insert(target.name);
+    if (target.node) kept_.push_back(target);
+    if (target.is_unknown && !model::names_a_bind(target.name)) adopted_.push_back(site);
     tell("Keeping " + target.title() +
          (is_done ? ", which was restored before; --replace fills it again." : "."));
     return {};
   }
 
-  // Stops the tasks that mount the target, on all nodes that share it.
-  Status stop_users(Refill& refill) {
-    cli::VolumeLease::Wish wish{.purpose = "a restore", .stops_users = true, .writes = true};
-    if (leased_.emplace(refill.target.name, refill.target.node).second) {
+  Status hold_on(model::NodeId node, cli::VolumeLease::Wish wish) {
+    if (leases_.contains({wish.volumes[0], node})) return {};
+    wish.node = node.str();
+    SKEP_TRY_ASSIGN(cli::VolumeLease lease, cli::VolumeLease::take(work_.daemon, wish));
+    leases_.emplace(std::pair(wish.volumes[0], node), std::move(lease));
+    return {};
+  }
+
+  // Has the target to itself, on all nodes that share it. Its tasks begin to stop.
+  Status hold(Refill& refill) {
+    cli::VolumeLease::Wish wish{.volumes = {refill.target.name},
+                                .purpose = kRestorePurpose,
+                                .stops_users = true,
+                                .writes = true};
+    if (!refill.target.node) {
       SKEP_TRY_ASSIGN(auto lease,
                       cli::lease_for_copy(work_.daemon, wish, refill.site, refill.query));
-      if (lease) leases_.push_back(std::move(*lease));
+      if (lease) leases_.emplace(std::pair(refill.target.name, model::NodeId()), std::move(*lease));
+      return {};
     }
-    wish.volumes = {refill.target.name};
-    for (const model::NodeId node : refill.target.other_nodes) {
-      if (!leased_.emplace(refill.target.name, node).second) continue;
-      wish.node = node.str();
-      SKEP_TRY_ASSIGN(cli::VolumeLease lease, cli::VolumeLease::take(work_.daemon, wish));
-      SKEP_TRY(lease.wait());
-      leases_.push_back(std::move(lease));
+    for (const model::NodeId node : refill.nodes()) SKEP_TRY(hold_on(node, wish));
+    return {};
+  }
+
+  Status await_stop(const Refill& refill) const {
+    if (!refill.target.node) return {};  // hold() has waited for a cluster volume
+    for (const model::NodeId node : refill.nodes())
+      SKEP_TRY(leases_.at({refill.target.name, node}).wait());
+    return {};
+  }
+
+  // Leaves out the refills for which `step` fails.
+  void for_each_refill(const std::function<Status(Refill&)>& step) {
+    std::erase_if(refills_, [&](Refill& one) {
+      const Status done = step(one);
+      if (!done) note_failure(one.target, done.error());
+      return !done;
+    });
+    spare_services_of_failures();
+  }
+
+  // Holds all targets before it waits for any task, so that no move or switch takes one away meanwhile. One
+  // may have done so since the plan was made, which a second plan shows.
+  Status stop_users() {
+    if (refills_.empty()) return {};
+    for_each_refill([&](Refill& one) { return hold(one); });
+    for (const Target& one : kept_) {
+      const Status held = hold_on(one.node, {.volumes = {one.name}, .purpose = kRestorePurpose});
+      if (!held) note_failure(one, held.error());
     }
+    SKEP_TRY_ASSIGN(const MergeAnswer now, merge());
+    if (!fill_the_same({}, now.targets, plan_.targets))
+      return fail(ErrorKind::conflict,
+                  "a volume has moved meanwhile, so none was filled; repeat the command");
+    tell("Note: the restore goes on if you end this command.");
+    for_each_refill([&](Refill& one) { return await_stop(one); });
     return {};
   }
 
@@ -417,20 +469,17 @@ class RestoreRun {
 
   // Running services stay stopped until all volumes are filled, so none sees a mix of old and new.
   Status carry_out() {
-    std::erase_if(refills_, [&](Refill& one) {
-      const Status stopped = stop_users(one);
-      if (!stopped) note_failure(one.target, stopped.error());
-      return !stopped;
-    });
-    spare_services_of_failures();
+    SKEP_TRY(stop_users());
+    // To create a volume that exists tells its node that tasks may take it under any id.
+    for (const cli::VolumeSite& site : adopted_)
+      SKEP_TRY(site.daemon.post("/volumes/create", Json{{"Name", site.name}}));
     std::string own_mark;
     if (refills_.size() > 1) {
       std::set<std::string> names;
       for (const Refill& one : refills_) names.insert(one.target.name);
-      // This comes first, because an interrupted job can't say it.
-      tell("Note: " + unfinished_restore_advice(options_to_repeat()) + ".");
       SKEP_TRY_ASSIGN(const auto earlier, read_marks());
       SKEP_TRY_ASSIGN(own_mark, mark(names));
+      is_marked_ = true;
       // The same mark of an interrupted restore may guard a mix, so it ends only when all is filled.
       if (std::ranges::count(earlier, own_mark, &RestoreMark::id) > 0) own_mark.clear();
     }
@@ -453,7 +502,8 @@ class RestoreRun {
     merge_.filled = plan_.targets;
     SKEP_TRY_ASSIGN(plan_, merge());
     SKEP_TRY(finish_marks(own_mark));
-    for (const cli::VolumeLease& lease : leases_) SKEP_TRY(lease.end());
+    is_marked_ = false;
+    for (const auto& [place, lease] : leases_) SKEP_TRY(lease.end());
     std::ranges::copy(plan_.services, std::back_inserter(report_.starting));
     return {};
   }
@@ -465,10 +515,12 @@ class RestoreRun {
   std::string state_;  // the cluster's snapshot
   MergeAnswer plan_;
   std::vector<Refill> refills_;
-  std::vector<cli::VolumeLease> leases_;
-  std::set<std::pair<std::string, model::NodeId>> leased_;
+  std::vector<Target> kept_;              // as they are, on a node
+  std::vector<cli::VolumeSite> adopted_;  // kept, and new to the managers
+  std::map<std::pair<std::string, model::NodeId>, cli::VolumeLease> leases_;
   std::set<std::string> restored_;     // the names of the targets that have this backup's data
   std::set<std::string> interrupted_;  // the names that the same command has marked before
+  bool is_marked_ = false;             // a failure now leaves the restore unfinished
   JobReport report_;
 };
 

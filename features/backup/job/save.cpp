@@ -223,7 +223,7 @@ class BackupRun {
     }
     CaptureNote found;
     if (node && step.is_mounted_anew) {
-      reading.name = fmt::format("skep-backup-{:016x}", model::record_id({}, item.key()).bits.low);
+      reading.name = fmt::format("skep-backup-{:016x}", model::fnv1a(item.key()));
       SKEP_TRY(work_.daemon.on_node(node.str())
                    .post("/volumes/create",
                          Json{{"Name", reading.name}, {"DriverOpts", item.driver->options}}));
@@ -234,9 +234,13 @@ class BackupRun {
         captures.emplace(node, std::move(capture));
       }
       reading.capture = &captures.at(node);
-      const CaptureRequest request{CaptureRequest::Op::add, reading.name,
-                                   reading.lease ? reading.lease->id() : "", item.method,
-                                   step.outer_bind};
+      const CaptureRequest request{CaptureRequest::Op::add,
+                                   reading.name,
+                                   reading.lease ? reading.lease->id() : "",
+                                   item.method,
+                                   step.outer_bind,
+                                   step.may_be_absent ? model::DataId() : item.data,
+                                   step.epoch};
       SKEP_TRY_ASSIGN(found, reading.capture->add(request, item.title()));
     }
     if (found.type == CaptureNote::Type::missing || found.type == CaptureNote::Type::special) {
@@ -507,7 +511,7 @@ class BackupRun {
     for (const Moment& moment : plan_.moments) {
       for (const Step& step : moment.steps) {
         const Outcome::Kind kind = outcomes_.at(step.item.key()).kind;
-        const Item place{.name = step.item.name, .node = step.item.node};
+        const Item place{.name = step.item.name, .node = step.item.node, .data = step.item.data};
         if (place.node && kind == Outcome::Kind::absent) report.gone.push_back(place);
       }
     }

@@ -23,9 +23,11 @@ std::string assess_backups(const store::View& view, model::WallTime now,
   const auto warn = [&](std::string_view topic, const std::string& what, const std::string& why) {
     problems.push_back({.what = what, .why = why, .topic = topic});
   };
-  view.each<model::VolumeLease>([&](const store::Row<model::VolumeLease>& lease) {
+  view.each<model::Operation>([&](const store::Row<model::Operation>& lease) {
     if (lease->lasting)
-      warn("restore", "a restore is unfinished", unfinished_restore_advice(lease->purpose));
+      warn("restore", "a restore is unfinished",
+           has_running_restore(view, *lease) ? "it is still running"
+                                             : unfinished_restore_advice(lease->purpose));
   });
   const std::vector<Holding> all = holdings(view);
   if (const std::vector<std::string> names = uncovered(view, all); !names.empty()) {
@@ -37,15 +39,12 @@ std::string assess_backups(const store::View& view, model::WallTime now,
   }
   if (state.location.empty())
     return all.empty() && problems.empty() ? "" : "off; `skep backup init` turns them on";
-  std::set<std::string> without_room;
-  for (const model::BackupCopy& copy : state.copies) {
-    if (copy.lacked_room) without_room.insert(copy.key);
-  }
+  const KnownCopies copies(state);
   std::vector<std::string> lost, slow;
   for (const Holding& one : all) {
     if (!one.item.is_saved()) continue;
     if (one.is_lost) lost.push_back(one.item.name + "@" + one.item.hostname);
-    if (one.item.method > Method::live && without_room.contains(one.item.key()))
+    if (one.item.method > Method::live && copies.of(one.item).lacked_room)
       slow.push_back(one.item.title());
   }
   if (!lost.empty()) {

@@ -8,20 +8,21 @@
 #include <algorithm>
 
 #include "core/base/text.hpp"
+#include "core/data/owners.hpp"
+#include "core/data/where.hpp"
 #include "core/orchestrator/restart.hpp"
 #include "core/rules/features.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/mounts.hpp"
 #include "core/rules/system_objects.hpp"
 #include "core/rules/volume_devices.hpp"
-#include "core/store/volume_records.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::backup {
 namespace {
 
+using model::Data;
 using model::ServiceMount;
-using model::VolumeRecord;
 using Holdings = std::map<std::string, Holding>;
 
 // Adds `item`, or its mounts to the item with the same key.
@@ -30,7 +31,7 @@ Holding& add_item(const store::View& view, Holdings& all, Item item) {
   Holding& holding = all.try_emplace(item.key(), Holding{item}).first->second;
   holding.item.labels.merge(item.labels);
   for (ServiceMount mount : mounts) {
-    mount.labels = store::labels_of(view, mount);
+    mount.labels = data::labels_of(view, mount);
     if (std::ranges::count(holding.item.mounts, mount.service, &ServiceMount::service) == 0)
       holding.item.mounts.push_back(std::move(mount));
   }
@@ -38,22 +39,21 @@ Holding& add_item(const store::View& view, Holdings& all, Item item) {
 }
 
 // What the present spec of the mount's service would mount in that slot on `node`.
-std::vector<VolumeRecord> declared_by(const store::View& view, const model::Service& service,
-                                      uint64_t slot, model::NodeId node) {
+std::vector<Data> declared_by(const store::View& view, const model::Service& service, uint64_t slot,
+                              model::NodeId node) {
   const store::Row<model::ServiceSpec> spec = view.spec_of(service);
   model::Task task = orchestrator::make_task(service, slot, {}, {});
   task.node = node;
   if (model::is_global(spec->mode)) task.slot = node;
-  return store::volumes_of(view, task, *spec);
+  return data::declared_by(view, task, *spec);
 }
 
 // A share's options are its service's present ones, because its password may have changed.
-std::optional<model::VolumeDriverConfig> driver_of(const store::View& view,
-                                                   const VolumeRecord& row) {
+std::optional<model::VolumeDriverConfig> driver_of(const store::View& view, const Data& row) {
   for (const ServiceMount& mount : row.mounts) {
     const auto service = row.shared ? view.service_by_name(mount.service) : nullptr;
     if (!service) continue;
-    for (const VolumeRecord& now : declared_by(view, *service, mount.slot, row.node)) {
+    for (const Data& now : declared_by(view, *service, mount.slot, row.node)) {
       if (now.name == row.name && now.shared && now.driver &&
           (!row.driver || model::share_address(*now.driver) == model::share_address(*row.driver)))
         return now.driver;
@@ -65,24 +65,23 @@ std::optional<model::VolumeDriverConfig> driver_of(const store::View& view,
 // Whether a restore wrote the claim, to lead a replica to a volume that is named after its node.
 bool is_named_after_node(const store::View& view, const model::VolumeClaim& claim) {
   const store::Row<model::Service> service = view.service_by_name(claim.service);
-  return service && store::is_named_after_node(
+  return service && data::is_named_after_node(
                         view, orchestrator::make_task(*service, claim.slot, {}, {}), claim);
 }
 
 // A volume that is named after its node has no claim. It is held by the replicas that run with it, and
 // by its last one if that has started with no other since.
-void add_holders_by_name(const store::View& view, const VolumeRecord& row,
-                         const ServiceMount& mount, std::vector<Holder>& holders) {
+void add_holders_by_name(const store::View& view, const Data& row, const ServiceMount& mount,
+                         std::vector<Holder>& holders) {
   const store::Row<model::Service> service = view.service_by_name(mount.service);
   if (!service || !mount.used_at || model::is_global(view.spec_of(*service)->mode)) return;
-  const auto is_later = [&](const store::Row<VolumeRecord>& other) {
+  const auto is_later = [&](const store::Row<Data>& other) {
     const auto same = std::ranges::find(other->mounts, mount.service, &ServiceMount::service);
     return same->slot == mount.slot && same->source == mount.source &&
            same->used_at > mount.used_at;
   };
   std::set<uint64_t> slots;
-  if (std::ranges::none_of(view.tagged<VolumeRecord>(store::mounted_by_tag(mount.service)),
-                           is_later))
+  if (std::ranges::none_of(data::mounted_by(view, mount.service), is_later))
     slots.insert(mount.slot);
   view.each_task_of_slot(service->id, mount.slot, [&](const store::Row<model::Task>& task) {
     if (task->node != row.node && task->status.state == model::TaskState::running && task->wanted())
@@ -90,10 +89,10 @@ void add_holders_by_name(const store::View& view, const VolumeRecord& row,
   });
   // A restore's claim is newer than any start, because a start removes it.
   for (const auto& claim :
-       store::slot_claims(view, {.service_name = mount.service, .slot = mount.slot})) {
+       data::slot_claims(view, {.service_name = mount.service, .slot = mount.slot})) {
     if (is_named_after_node(view, *claim)) slots.clear();
   }
-  for (const store::Row<model::Task>& task : store::tasks_using(view, row)) {
+  for (const store::Row<model::Task>& task : data::tasks_using(view, row)) {
     if (task->service == service->id && task->wanted()) slots.insert(task->slot.number);
   }
   // The node may have been renamed since these started, so their specs no longer give that name.
@@ -107,25 +106,27 @@ void add_holders_by_name(const store::View& view, const VolumeRecord& row,
 
 // An unwritten project folder has no claims. It is held by the replicas that run with it, and by a
 // stopped one whose other volumes are on its node.
-void add_holders_of_folder(const store::View& view, const VolumeRecord& row,
-                           std::vector<Holder>& holders) {
+void add_holders_of_folder(const store::View& view, const Data& row, std::vector<Holder>& holders) {
   const auto add = [&](const std::string& service, uint64_t slot) {
     const Holder holder{service, slot, row.name};
     if (std::ranges::count(holders, holder) == 0) holders.push_back(holder);
   };
-  for (const store::Row<model::Task>& task : store::tasks_using(view, row)) {
+  for (const store::Row<model::Task>& task : data::tasks_using(view, row)) {
     if (task->wanted() && !task->slot.node) add(task->service_name, task->slot.number);
   }
   for (const ServiceMount& mount : row.mounts) {
     const auto claims =
-        store::slot_claims(view, {.service_name = mount.service, .slot = mount.slot});
-    const auto is_here = [&](const auto& claim) { return claim->node == row.node; };
-    if (is_still_mounted(view, mount) && !claims.empty() && std::ranges::all_of(claims, is_here))
+        data::slot_claims(view, {.service_name = mount.service, .slot = mount.slot});
+    const auto is_here = [&](const auto& claim) {
+      return data::place_of(view, *claim).node == row.node;
+    };
+    if (data::is_still_mounted(view, mount) && !claims.empty() &&
+        std::ranges::all_of(claims, is_here))
       add(mount.service, mount.slot);
   }
 }
 
-std::vector<Holder> holders_of(const store::View& view, const VolumeRecord& row) {
+std::vector<Holder> holders_of(const store::View& view, const Data& row) {
   std::vector<Holder> holders;
   std::set<std::string> names = {row.name};  // a claim has a bind's path as it was written
   for (const ServiceMount& mount : row.mounts) {
@@ -135,7 +136,7 @@ std::vector<Holder> holders_of(const store::View& view, const VolumeRecord& row)
   }
   for (const std::string& name : names) {
     for (const auto& claim : view.tagged<model::VolumeClaim>(store::claim_tag(name))) {
-      if (claim->node != row.node) continue;
+      if (data::place_of(view, *claim).node != row.node) continue;
       holders.push_back(
           {claim->service, claim->slot, is_named_after_node(view, *claim) ? "" : name});
     }
@@ -144,7 +145,7 @@ std::vector<Holder> holders_of(const store::View& view, const VolumeRecord& row)
   return holders;
 }
 
-void add_row(const store::View& view, Holdings& all, const VolumeRecord& row) {
+void add_row(const store::View& view, Holdings& all, const Data& row) {
   const store::Row<model::Node> node = view.node(row.node);
   Item item{.name = row.name,
             .kind = row.shared ? Item::Kind::shared : Item::Kind::local,
@@ -156,11 +157,14 @@ void add_row(const store::View& view, Holdings& all, const VolumeRecord& row) {
     item.hostname = node ? node->description.hostname : row.hostname;
     item.reported_shared = row.reported_shared;
     item.holders = holders_of(view, row);
+    if (data::is_migrated(view)) item.data = row.id;
   }
   Holding& holding = add_item(view, all, std::move(item));
   if (node) holding.nodes.push_back(row.node);
-  holding.is_lost = !row.shared && store::is_lost(view, row);
-  holding.is_confirmed |= row.state != VolumeRecord::State::expected;
+  holding.is_lost = !row.shared && data::is_lost(view, row);
+  holding.is_confirmed |= row.state != Data::State::expected;
+  holding.is_filled |= row.filled;
+  holding.epoch = row.epoch;
 }
 
 // Adds the service's cluster volumes, and the shares that it declares even if it has never run. Of
@@ -187,13 +191,13 @@ void add_declared(const store::View& view, Holdings& all, const model::Service& 
     for (const model::TaskVolume& volume : one->volumes)
       add_cluster_volume(volume.name, view.spec_of(*one)->task.container.mounts.at(volume.mount));
   });
-  for (const VolumeRecord& row : store::volumes_of(view, task, *spec)) {
-    const auto stored = store::records_named(view, row.name);
+  for (const Data& row : data::declared_by(view, task, *spec)) {
+    const auto stored = data::named(view, row.name);
     if (row.shared && row.driver && stored.empty()) add_row(view, all, row);
     // An administrator has made this one for the service, which hasn't run with it yet.
-    for (const store::Row<VolumeRecord>& made : stored) {
+    for (const store::Row<Data>& made : stored) {
       if (!made->mounts.empty() || !(made->shared || made->filled)) continue;
-      VolumeRecord mounted = *made;
+      Data mounted = *made;
       mounted.mounts = row.mounts;
       add_row(view, all, mounted);
     }
@@ -202,13 +206,13 @@ void add_declared(const store::View& view, Holdings& all, const model::Service& 
 
 // A project's folder that is unwritten needs no backup. But a running program may write to it at any
 // moment, and a restore must reset it with its replica's other volumes. So it is saved if a label asks for that.
-bool may_matter(const store::View& view, const VolumeRecord& row) {
+bool may_matter(const store::View& view, const Data& row) {
   const auto is_guarded = [&](const ServiceMount& mount) {
-    return model::guards_data(store::labels_of(view, mount));
+    return model::guards_data(data::labels_of(view, mount));
   };
   return !row.unwritten ||
          (std::ranges::any_of(row.mounts, is_guarded) && !store::is_silent(view, row.node) &&
-          (!store::tasks_using(view, row).empty() || !holders_of(view, row).empty()));
+          (!data::tasks_using(view, row).empty() || !holders_of(view, row).empty()));
 }
 
 // A service's method comes before the volume's own label, but its `off` doesn't: that may be the word of
@@ -230,7 +234,7 @@ std::string Item::key() const {
   // Two shares may have one name. The options may hold a password, so only their hash is shown.
   std::string text = model::volume_driver_name(driver->name);
   for (const auto& [option, value] : driver->options) text += "\n" + option + "=" + value;
-  return fmt::format("{}#{:016x}", name, model::record_id({}, text).bits.low);
+  return fmt::format("{}#{:016x}", name, model::fnv1a(text));
 }
 
 std::string Item::folder() const {
@@ -239,7 +243,7 @@ std::string Item::folder() const {
 
 std::vector<Holding> holdings(const store::View& view) {
   Holdings all;
-  view.each<VolumeRecord>([&](const store::Row<VolumeRecord>& row) {
+  data::each(view, [&](const store::Row<Data>& row) {
     const auto is_skeps = [](const ServiceMount& one) {
       return model::is_system_name(one.service);
     };
@@ -259,6 +263,7 @@ std::vector<Holding> holdings(const store::View& view) {
   std::vector<Holding> list;
   for (auto& one : all) {
     one.second.item.method = method_of(one.second.item);
+    std::ranges::sort(one.second.nodes);  // so that a replica's shares are read on one node
     list.push_back(std::move(one.second));
   }
   return list;
@@ -266,18 +271,9 @@ std::vector<Holding> holdings(const store::View& view) {
 
 std::string outer_bind(const store::View& view, const std::string& name) {
   for (size_t end = name.find('/', 1); end != name.npos; end = name.find('/', end + 1)) {
-    if (!store::records_named(view, name.substr(0, end)).empty()) return name.substr(0, end);
+    if (!data::named(view, name.substr(0, end)).empty()) return name.substr(0, end);
   }
   return "";
-}
-
-bool is_still_mounted(const store::View& view, const ServiceMount& mount) {
-  const store::Row<model::Service> service = view.service_by_name(mount.service);
-  if (!service) return false;
-  const store::Row<model::ServiceSpec> spec = view.spec_of(*service);
-  if (!mount.source.empty()) return store::mount_in(*spec, mount) != nullptr;
-  return model::keeps_anonymous_volumes(spec->labels) &&
-         (mount.target.empty() || store::mount_in(*spec, mount));
 }
 
 }  // namespace skep::backup

@@ -1,6 +1,6 @@
 // The *items* of a cluster: each body of data that a backup could save, once.
 //
-// They come from the managers' record of volumes, and from nothing that a node reports. A local
+// They come from the managers' rows of data, and from nothing that a node reports. A local
 // volume is one item on each node that has it. A share is one item, however many nodes have mounted
 // it. Pure; any thread.
 // SPDX-License-Identifier: Apache-2.0
@@ -34,8 +34,9 @@ struct Item {
   bool reported_shared = false;
   std::vector<model::ServiceMount> mounts{};  // with their present labels
   std::vector<Holder> holders{};
+  model::DataId data{};  // of a local item, unless skep 1.0 has saved it
 
-  // Names the same data in every backup of a cluster, as long as it stays where it is.
+  // Names its place. Local data may move, and other data may then come there.
   std::string key() const;
   // "volume data of node2", "folder /srv/app of node1".
   std::string title() const;
@@ -49,8 +50,10 @@ struct Item {
 struct Holding {
   Item item;
   std::vector<model::NodeId> nodes{};  // whose rows it has
-  bool is_lost = false;                // see store::is_lost(); only a local item can be
+  bool is_lost = false;                // see data::is_lost(); only a local item can be
   bool is_confirmed = false;  // a task has started with it, or an administrator has made it
+  bool is_filled = false;     // see Data::filled
+  uint64_t epoch = 0;         // of a local item's data
 };
 
 // Lists the items by key. Reads all records, claims, services and cluster volumes.
@@ -59,8 +62,5 @@ std::vector<Holding> holdings(const store::View& view);
 // The outermost recorded bind of any node that is above the path `name`; "" if there is none. A
 // container may have put symbolic links there.
 std::string outer_bind(const store::View& view, const std::string& name);
-
-// Whether the service of `mount` exists, and its next task would mount the same source.
-bool is_still_mounted(const store::View& view, const model::ServiceMount& mount);
 
 }  // namespace skep::backup

@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "core/base/result.hpp"
-#include "core/model/volume_record.hpp"
+#include "core/model/data.hpp"
 
 namespace skep::backup {
 

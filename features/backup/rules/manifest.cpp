@@ -8,22 +8,28 @@
 
 #include "core/base/text.hpp"
 #include "core/base/time_text.hpp"
+#include "core/data/adopt.hpp"
 #include "core/rules/mounts.hpp"
 
 namespace skep::backup {
 namespace {
 
-// The item's copy in `previous`. After a move it has another key, but the same replicas.
-const Entry* previous_entry(const Manifest& previous, const Item& item) {
-  const Entry* moved = nullptr;
+// The copy of the step's item in `previous`. Data that a restore has brought to another node has a new
+// id, and takes over the copy of what its replicas had.
+const Entry* previous_entry(const Manifest& previous, const Step& step) {
+  const Item& item = step.item;
+  const Entry* replaced = nullptr;
   for (const Entry& one : previous.entries) {
     if (one.item.name != item.name) continue;
-    if (one.item.key() == item.key()) return &one;
-    if (std::ranges::find_first_of(one.item.holders, item.holders) != one.item.holders.end() ||
+    const bool has_ids = one.item.data && item.data;
+    if (has_ids ? one.item.data == item.data : one.item.key() == item.key()) return &one;
+    const bool has_same_replica =
+        std::ranges::find_first_of(one.item.holders, item.holders) != one.item.holders.end();
+    if ((has_same_replica && (step.is_filled || !has_ids)) ||
         (item.kind == Item::Kind::shared && one.item.kind == item.kind))
-      moved = &one;
+      replaced = &one;
   }
-  return moved;
+  return replaced;
 }
 
 // Returns the step's new copy, or nullopt if there is nothing to save, or why it has failed.
@@ -62,11 +68,11 @@ void add_moment(const Moment& moment, const Outcomes& outcomes, const Manifest& 
                 Manifest& manifest) {
   // New files of a database don't fit its old log, so a moment's old copies stay together.
   const bool stays_old = std::ranges::any_of(moment.steps, [&](const Step& step) {
-    const Entry* before = previous_entry(previous, step.item);
+    const Entry* before = previous_entry(previous, step);
     return before && !judge(step, outcomes, before);
   });
   for (const Step& step : moment.steps) {
-    const Entry* before = previous_entry(previous, step.item);
+    const Entry* before = previous_entry(previous, step);
     const Result<std::optional<Copy>> copy = judge(step, outcomes, before);
     if (!copy) manifest.failures.push_back({step.item.title(), copy.error().message});
     if (before && (stays_old || !copy)) {
@@ -127,7 +133,8 @@ void complete_first_manifest(Manifest& manifest, const store::View& saved) {
     const auto same = std::find_if(first, end, [&](const auto& one) {
       const Item& other = one.second;
       return other.kind != Item::Kind::local ||
-             (item.node ? other.node == item.node : other.hostname == item.hostname);
+             (item.node ? other.node == item.node
+                        : data::is_on_host({.hostname = other.hostname}, item.hostname));
     });
     if (same == end) continue;
     Item whole = same->second;

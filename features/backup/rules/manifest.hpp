@@ -39,7 +39,7 @@ struct Failure {
   std::string why;
 };
 
-inline constexpr uint64_t kManifestVersion = 2;
+inline constexpr uint64_t kManifestVersion = 3;       // before 3, items have no ids
 inline constexpr uint64_t kFirstManifestVersion = 1;  // is read, but no longer written
 
 struct Manifest {

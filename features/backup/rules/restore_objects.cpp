@@ -24,7 +24,10 @@ namespace skep::backup {
 
 bool RestoreObjects::is_wanted(const std::string& name, const model::Labels& labels) const {
   const RestoreWish& wish = restore_.wish;
-  if (model::is_system_name(name) || !wish.volume.empty()) return false;
+  // A one-off command has lost its client, and must not run a second time.
+  if (model::is_system_name(name) || !wish.volume.empty() ||
+      labels.contains(std::string(model::kAttendedLabel)))
+    return false;
   return wish.is_whole() || model::stack_name(labels) == wish.stack;
 }
 

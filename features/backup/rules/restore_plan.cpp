@@ -8,16 +8,18 @@
 #include <algorithm>
 
 #include "core/base/text.hpp"
-#include "core/orchestrator/restart.hpp"
+#include "core/data/changes.hpp"
+#include "core/data/owners.hpp"
 #include "core/requests/stack_requests.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/mounts.hpp"
 #include "core/rules/project_folders.hpp"
 #include "core/rules/volume_devices.hpp"
 #include "core/scheduler/groups.hpp"
-#include "core/store/volume_records.hpp"
 #include "core/store/volumes.hpp"
+#include "features/backup/rules/restore_homes.hpp"
 #include "features/backup/rules/restore_owners.hpp"
+#include "features/backup/rules/restore_targets.hpp"
 
 namespace skep::backup {
 namespace {
@@ -25,34 +27,6 @@ namespace {
 using model::ServiceMount;
 using model::VolumeClaim;
 using NodeRow = store::Row<model::Node>;
-
-model::VolumeClaimId id_of_claim(const std::string& service, uint64_t slot,
-                                 const std::string& volume) {
-  return model::claim_id({.service_name = service, .slot = slot}, volume);
-}
-
-// The name under which a task with `spec` mounts `mount` on `node`. "" if no task can.
-std::string name_on(const ServiceMount& mount, const model::ServiceSpec& spec,
-                    model::ServiceId service, const model::Node& node) {
-  model::Task task{
-      .service = service, .service_name = spec.name, .slot = mount.slot, .node = node.id};
-  if (model::is_global(spec.mode)) task.slot = node.id;
-  if (model::is_named_by_task(mount.source, task, spec)) return "";
-  const std::string name = model::mount_text(mount.source, task, spec, &node);
-  return model::names_a_bind(name) ? model::clean_path(name) : name;
-}
-
-// Whether the slot of `claim` still mounts its volume. That of a removed service may do so again.
-bool is_in_use(const store::View& view, const VolumeClaim& claim) {
-  const store::Row<model::Service> service = view.service_by_name(claim.service);
-  if (!service) return true;
-  const model::Task task = orchestrator::make_task(*service, claim.slot, {}, {});
-  return std::ranges::count(store::slot_volumes(view, task), claim.volume) > 0;
-}
-
-std::string folder_of(const Target& target) {
-  return Item{.name = target.name, .driver = target.driver}.folder();
-}
 
 class RestorePlanner {
  public:
@@ -63,6 +37,7 @@ class RestorePlanner {
         entries_(restore.manifest.entries),
         wish_(restore.wish),
         substitutes_(substitutes),
+        homes_(restore),
         objects_(restore, substitutes, plan_) {}
 
   Result<RestorePlan> run(model::IdSource& ids) {
@@ -75,12 +50,16 @@ class RestorePlanner {
     if (!wish_.volume.empty() && wanted.empty())
       return fail(ErrorKind::not_found,
                   "no backup has a volume " + wish_.volume + "; " + advice_on_name());
-    if (!wish_.as.empty()) return copy_as(wanted);
+    if (!wish_.as.empty()) {
+      SKEP_TRY_ASSIGN(const Target target, staging_target(restore_, homes_, substitutes_, wanted));
+      plan_.targets = {target};
+      return std::move(plan_);
+    }
     substitutes_.remember(plan_);
     // The cluster that made the backup may have removed a user or a label on purpose since.
     if (wish_.is_whole() && saved_.cluster()->id != view_.cluster()->id) objects_.add_settings();
     objects_.add_prerequisites();
-    std::ranges::stable_sort(wanted, {}, [&](size_t index) { return rank(entries_[index].item); });
+    std::ranges::stable_sort(wanted, {}, [&](size_t index) { return rank(index); });
     for (const size_t index : wanted) place(index);
     for (const size_t index : wanted) follow_from_lost_node(index);
     for (const size_t index : wanted) recall_free_replicas(index);
@@ -89,6 +68,8 @@ class RestorePlanner {
         add_service(*service);
     });
     add_targets();
+    if (!wish_.volume.empty()) SKEP_TRY(check_namesakes(restore_, plan_));
+    put_in_order(restore_, plan_.targets);
     objects_.finish(ids);
     return std::move(plan_);
   }
@@ -107,57 +88,28 @@ class RestorePlanner {
     return targets_.contains(index) && std::ranges::count(wish_.failed, index) == 0;
   }
 
-  // The service of `mount`: this cluster's, or else the one that the backup has.
-  std::pair<store::Row<model::Service>, store::Row<model::ServiceSpec>> service_of(
-      const ServiceMount& mount) const {
-    for (const store::View* state : {&view_, &saved_}) {
-      if (const store::Row<model::Service> service = state->service_by_name(mount.service))
-        return {service, state->spec_of(*service)};
-    }
-    return {};
-  }
-
   // --- targets
 
   // Of two copies with one name, a node takes that which comes first: a replica's, its own, that of
   // its namesake, and then the one that the user has chosen.
-  std::tuple<bool, bool, bool, bool> rank(const Item& item) const {
-    const NodeRow node = substitutes_.node_for(home_of(item));
+  std::tuple<bool, bool, bool, bool> rank(size_t index) const {
+    const Item& item = entries_[index].item;
+    const NodeRow node = substitutes_.node_for(homes_[index].node);
     const auto is_saved = [&](const Holder& one) {
       return saved_.service_by_name(one.service) != nullptr;
     };
     return {std::ranges::none_of(item.holders, is_saved), !node || node->id != item.node,
-            !node || node->description.hostname != item.hostname,
+            !node || node != ready_node(view_, item.hostname),
             !wish_.substitutes.contains(item.hostname)};
-  }
-
-  // The node on which the item's replicas look for it now. It may have been moved since the backup.
-  model::NodeId home_of(const Item& item) const {
-    for (const Holder& one : item.holders) {
-      const auto claim = view_.get(id_of_claim(one.service, one.slot, one.claimed));
-      if (claim && claim->node) return claim->node;
-    }
-    // An unwritten project folder has no claim, and goes where its replica's other volumes are.
-    for (const Holder& one : item.holders) {
-      const auto mount = std::ranges::find(item.mounts, one.service, &ServiceMount::service);
-      const auto spec = mount == item.mounts.end() ? nullptr : service_of(*mount).second;
-      const model::Mount* own = spec ? store::mount_in(*spec, *mount) : nullptr;
-      if (!own || !model::is_observed(*own)) continue;
-      for (const auto& claim :
-           store::slot_claims(view_, {.service_name = one.service, .slot = one.slot})) {
-        if (claim->node && is_in_use(view_, *claim)) return claim->node;
-      }
-    }
-    return item.node;
   }
 
   // Where the replica has its data in this cluster: by its claim, or else by its task.
   model::NodeId present_node_of(const Holder& replica) const {
-    if (const auto claim = view_.get(id_of_claim(replica.service, replica.slot, replica.claimed)))
-      return claim->node;
+    const store::Row<model::Service> service = view_.service_by_name(replica.service);
+    if (const data::ClaimRow claim = claim_of(view_, replica))
+      return data::is_current(view_, *claim) ? data::place_of(view_, *claim).node : model::NodeId();
     model::NodeId node;
-    if (const auto service =
-            replica.claimed.empty() ? view_.service_by_name(replica.service) : nullptr) {
+    if (service && replica.claimed.empty()) {
       view_.each_task_of_slot(service->id, replica.slot, [&](const store::Row<model::Task>& task) {
         if (task->wanted()) node = task->node;
       });
@@ -168,7 +120,7 @@ class RestorePlanner {
   // A share is filled on a node that has mounted it, or that could get its options anyway.
   NodeRow node_for_share(const Item& item) {
     for (const store::View* state : {&view_, &saved_}) {
-      for (const auto& row : store::records_named(*state, item.name)) {
+      for (const auto& row : data::named(*state, item.name)) {
         const bool is_other =
             row->driver && item.driver &&
             model::share_address(*row->driver) != model::share_address(*item.driver);
@@ -179,7 +131,7 @@ class RestorePlanner {
     }
     const auto may_run = [&](const model::Node& node) {
       return node.is_ready() && std::ranges::any_of(item.mounts, [&](const ServiceMount& mount) {
-               const auto spec = service_of(mount).second;
+               const auto spec = service_of(restore_, mount).second;
                return spec && objects_.fits(node, *spec);
              });
     };
@@ -189,76 +141,10 @@ class RestorePlanner {
     });
   }
 
-  // A template may give the volume another name on `node`.
-  std::string name_for(const Item& item, const model::Node& node) const {
-    for (const ServiceMount& mount : item.mounts) {
-      const auto [service, spec] = service_of(mount);
-      if (!spec || mount.source.empty() || !store::mount_in(*spec, mount)) continue;
-      // A leftover keeps its name, or it would pass for the data of the node's present replica.
-      const bool is_used = model::is_global(spec->mode) ||
-                           std::ranges::count(item.holders, mount.service, &Holder::service) > 0;
-      const std::string name = name_on(mount, *spec, service->id, node);
-      if (is_used && !name.empty() && item.kind == Item::Kind::local) return name;
-    }
-    return item.name;
-  }
-
-  Target target_on(size_t index, const model::Node& node) const {
-    const auto& [item, copy] = entries_[index];
-    Target target{.entry = index,
-                  .name = name_for(item, node),
-                  .node = node.id,
-                  .hostname = node.description.hostname,
-                  .driver = item.driver.value_or(model::VolumeDriverConfig()),
-                  .labels = item.labels,
-                  .must_exist = !item.driver && (item.reported_shared || copy.has_settings),
-                  .is_file = copy.is_file && model::names_a_bind(item.name)};
-    if (!item.driver && !copy.size_option.empty()) target.driver.options["size"] = copy.size_option;
-    // As if the stack's task had made it (TaskSpec::guarded_volumes).
-    if (const std::string owner = owner_of(restore_, item); !owner.empty())
-      target.labels[model::kStackLabel] = owner;
-    target.labels.insert(copy.volume_labels.begin(), copy.volume_labels.end());
-    for (const std::string& outer :
-         {outer_bind(saved_, folder_of(target)), outer_bind(view_, folder_of(target))}) {
-      if (target.outer_bind.empty() || (!outer.empty() && outer < target.outer_bind))
-        target.outer_bind = outer;
-    }
-    return target;
-  }
-
-  // Only a service's spec, which an administrator must have deployed, can name a node's own folder.
-  bool is_bound_by_a_service(const Item& item) const {
-    return std::ranges::any_of(item.mounts, [&](const ServiceMount& mount) {
-      const auto spec = service_of(mount).second;
-      const model::Mount* bind = spec ? store::mount_in(*spec, mount) : nullptr;
-      return bind && model::is_data_bind(*bind);
-    });
-  }
-
-  // Names data inside the target that would be replaced with it, although the user hasn't asked for
-  // its service, or the backup doesn't know it.
-  std::string foreign_data_in(const Target& target, const Item& item) const {
-    const std::string folder = folder_of(target);
-    if (folder.empty()) return "";
-    for (const store::Row<model::VolumeRecord>& row : store::records_on(view_, target.node)) {
-      const std::string inner = Item{.name = row->name, .driver = row->driver}.folder();
-      if (inner == folder || !model::is_in_folder(inner, folder)) continue;
-      for (const ServiceMount& mount : row->mounts) {
-        const bool is_meant = wish_.volume.empty() &&
-                              (wish_.is_whole() || wish_.stack == mount.stack) &&
-                              !store::records_named(saved_, row->name).empty();
-        const bool is_own =
-            std::ranges::count(item.mounts, mount.service, &ServiceMount::service) > 0;
-        if (!is_meant && !is_own && is_still_mounted(view_, mount))
-          return inner + " of service " + mount.service;
-      }
-    }
-    return "";
-  }
-
   // Gives the entry a target, or says why it has none.
   void place(size_t index) {
     const Item& item = entries_[index].item;
+    const Home& home = homes_[index];
     if (!tried_.insert(index).second) return;
     const auto leave_out = [&](const std::string& why) {
       plan_.leave_out(item.title() + ": " + why);
@@ -278,20 +164,19 @@ class RestorePlanner {
       targets_[index] = {.entry = index, .name = item.name};
       return;
     }
-    if (model::names_a_bind(item.name) && !is_bound_by_a_service(item))
+    if (model::names_a_bind(item.name) && !is_bound_by_a_service(restore_, item))
       return leave_out("no service binds it; restore it into a volume with --volume and --as");
     const bool is_share = item.kind == Item::Kind::shared;
-    const NodeRow node = is_share ? node_for_share(item) : substitutes_.node_for(home_of(item));
-    if (!node) return leave_out(is_share ? "no node is ready" : substitutes_.advice(home_of(item)));
-    Target target = target_on(index, *node);
+    const NodeRow node = is_share ? node_for_share(item) : substitutes_.node_for(home.node);
+    if (!node) return leave_out(is_share ? "no node is ready" : substitutes_.advice(home.node));
+    Target target = target_on(restore_, index, *node);
     if (const Status own = check_owner(restore_, objects_, target, item); !own)
       return leave_out(own.error().message);
     if (is_left_to_others(restore_, item, node->id, plan_)) {
-      if (is_share || view_.get(model::record_id(node->id, item.name)))
-        used_as_it_is_[index] = node;
+      if (is_share || data::at(view_, node->id, item.name)) used_as_it_is_[index] = node;
       return;
     }
-    if (const std::string inner = foreign_data_in(target, item); !inner.empty())
+    if (const std::string inner = foreign_data_in(restore_, target, item); !inner.empty())
       return leave_out(
           "that would also replace " + inner +
           "; restore both with --all if the backup has both, or take a copy with --as");
@@ -302,13 +187,13 @@ class RestorePlanner {
           "{1}=NODE, or choose another name with --as",
           item.name, item.hostname, target.hostname));
     }
-    const std::string former = substitutes_.hostname(home_of(item));
-    if (!is_share && former != target.hostname)
+    const std::string former = substitutes_.hostname(home.node);
+    if (!is_share && former != node->description.hostname)
       plan_.note(target.hostname + " takes the place of " + former +
                  (wish_.substitutes.contains(former) ? "" : "; --substitute chooses another node"));
-    for (const Holder& one : item.holders) {
+    for (const Holder& one : home.holders) {
       const NodeRow now = view_.node(present_node_of(one));
-      if (now && now->id != home_of(item) && now->id != target.node) {
+      if (now && now->id != home.node && now->id != target.node) {
         leave_out(fmt::format(
             "replica {}.{} now has another volume on {}; fill that with --volume and --as",
             one.service, one.slot, now->description.hostname));
@@ -318,76 +203,35 @@ class RestorePlanner {
     targets_[index] = std::move(target);
   }
 
-  // A staging copy is a plain volume: the original's options would lead to the original's data.
-  Result<RestorePlan> copy_as(const std::vector<size_t>& wanted) {
-    const Item& item = entries_[wanted.front()].item;
-    if (wanted.size() > 1) {
-      return fail(ErrorKind::invalid,
-                  fmt::format("the backup has {} volumes of that name; choose one, as in --volume "
-                              "{}@{}",
-                              wanted.size(), item.name, item.hostname));
-    }
-    const std::vector<std::string> parts = model::split(wish_.as, '@');
-    SKEP_TRY(model::validate_volume_name(parts.size() > 2 ? wish_.as : parts[0]));
-    Target target{.entry = wanted.front(), .name = parts[0]};
-    if (!store::volume_named(view_, target.name)) {
-      auto rows = store::records_named(view_, target.name);
-      std::erase_if(rows, [&](const auto& row) { return store::is_lost(view_, *row); });
-      const bool is_ambiguous = rows.size() > 1 && !rows[0]->shared;
-      const model::NodeId home = rows.empty() ? home_of(item) : rows[0]->node;
-      const NodeRow node = parts.size() == 1
-                               ? (is_ambiguous ? nullptr : substitutes_.node_for(home))
-                               : view_.first<model::Node>([&](const model::Node& one) {
-                                   return one.is_ready() && one.description.hostname == parts[1];
-                                 });
-      if (!node)
-        return fail(ErrorKind::invalid,
-                    "name a node that is ready for the copy, as in --as " + parts[0] + "@NODE");
-      target.node = node->id;
-      target.hostname = node->description.hostname;
-      for (const store::Row<model::VolumeRecord>& row : rows) {
-        if (row->node != node->id && !row->shared) continue;
-        if (row->node != node->id && !store::is_silent(view_, row->node))
-          target.other_nodes.push_back(row->node);
-        for (const ServiceMount& mount : row->mounts) {
-          if (is_still_mounted(view_, mount)) target.services.push_back(mount.service);
-        }
-      }
-    }
-    plan_.targets.push_back(std::move(target));
-    return std::move(plan_);
-  }
-
   // --- replicas that wait for a lost node
 
-  // The entry that has the data of a slot's `claim`.
+  // The entry that has the data of a slot's `claim`, which is of either cluster.
   std::optional<size_t> entry_of(const VolumeClaim& claim) const {
     const Holder holder{claim.service, claim.slot, claim.volume};
     std::optional<size_t> found;
     for (size_t index = 0; index < entries_.size(); ++index) {
-      const Item& item = entries_[index].item;
-      if (std::ranges::count(item.holders, holder) > 0) return index;
-      if (item.name == claim.volume && item.node == claim.node) found = index;
+      const Home& home = homes_[index];
+      if (std::ranges::count(entries_[index].item.holders, holder) > 0) return index;
+      if (claim.data == home.saved || (!found && home.row && claim.data == home.row->id))
+        found = index;
     }
     return found;
   }
 
-  // This cluster's claims on `lost` that must stay on one node with those of `item`: the other
-  // volumes of the same replicas, and those of their placement groups.
-  std::vector<VolumeClaim> companions(const Item& item, model::NodeId lost) const {
+  // This cluster's claims that must stay on one node with those on `home`: the other volumes
+  // of the same replicas, and those of their placement groups.
+  std::vector<VolumeClaim> companions(const Home& home) const {
     std::vector<VolumeClaim> rest, found;
     view_.each<VolumeClaim>([&](const store::Row<VolumeClaim>& claim) {
-      if (claim->node == lost && is_in_use(view_, *claim)) rest.push_back(*claim);
+      if (data::place_of(view_, *claim).node == home.node && is_in_use(view_, *claim))
+        rest.push_back(*claim);
     });
     const auto take = [&](const auto& belongs) {
       const auto others = std::ranges::stable_partition(rest, std::not_fn(belongs));
       found.insert(found.end(), others.begin(), others.end());
       rest.erase(others.begin(), others.end());
     };
-    take([&](const VolumeClaim& one) {
-      return one.volume == item.name ||
-             std::ranges::count(item.holders, Holder{one.service, one.slot, one.volume}) > 0;
-    });
+    take([&](const VolumeClaim& one) { return home.row && one.data == home.row->id; });
     for (size_t next = 0; next < found.size(); ++next) {
       const VolumeClaim claim = found[next];
       const store::Row<model::Service> service = view_.service_by_name(claim.service);
@@ -395,7 +239,7 @@ class RestorePlanner {
           service ? scheduler::group_of(view_, *view_.spec_of(*service))
                   : scheduler::PlacementGroup();
       take([&](const VolumeClaim& one) {
-        return one.volume == claim.volume || group.members.contains(one.service) ||
+        return one.data == claim.data || group.members.contains(one.service) ||
                (one.service == claim.service && one.slot == claim.slot);
       });
     }
@@ -404,10 +248,15 @@ class RestorePlanner {
 
   void follow_from_lost_node(size_t index) {
     const Item& item = entries_[index].item;
-    const model::NodeId lost = home_of(item);
+    const model::NodeId lost = homes_[index].node;
     if (!targets_.contains(index) || !lost || !store::is_silent(view_, lost)) return;
     const NodeRow node = view_.node(targets_[index].node);
-    const std::vector<VolumeClaim> claims = companions(item, lost);
+    std::vector<VolumeClaim> claims = companions(homes_[index]);
+    // A removed service's volume may have a successor elsewhere, which nobody has asked to replace.
+    std::erase_if(claims, [&](const VolumeClaim& claim) {
+      const std::optional<size_t> other = entry_of(claim);
+      return other && homes_[*other].node != lost && !view_.service_by_name(claim.service);
+    });
     std::string obstacle;
     bool is_whole = true;
     for (const VolumeClaim& claim : claims) {
@@ -431,10 +280,13 @@ class RestorePlanner {
       if (other) place(*other);
       is_whole &= !other || is_filled(*other);
     }
-    if (!is_whole) return;
+    if (!is_whole) {
+      stranded_.insert(index);
+      return;
+    }
     // A volume that is named after its node has no claim, and gets one under its new name.
     const size_t claims_before = plan_.claims.size();
-    for (const Holder& one : item.holders) {
+    for (const Holder& one : homes_[index].holders) {
       if (one.claimed.empty() && is_filled(index) && view_.service_by_name(one.service) &&
           store::is_silent(view_, present_node_of(one)))
         add_claim(one.service, one.slot, targets_[index].name, *node);
@@ -454,13 +306,11 @@ class RestorePlanner {
   // A replica has no claim if it hasn't been placed yet, or if its project folder is unwritten by now. It
   // may then run anywhere, but must come to the restored data.
   void recall_free_replicas(size_t index) {
-    if (!targets_.contains(index) || !is_filled(index)) return;
+    if (!is_filled(index) || stranded_.contains(index)) return;
     const Target& target = targets_[index];
-    for (const Holder& one : entries_[index].item.holders) {
+    for (const Holder& one : homes_[index].holders) {
       const store::Row<model::Service> service = view_.service_by_name(one.service);
-      if (!service || one.claimed != target.name ||
-          view_.get(id_of_claim(one.service, one.slot, target.name)))
-        continue;
+      if (!service || one.claimed != target.name || claim_of(view_, one)) continue;
       add_claim(one.service, one.slot, target.name, *view_.node(target.node));
       for (const store::Row<model::Task>& task : view_.tasks_of_slot(service->id, one.slot)) {
         const auto is_there = [&](const auto& lease) {
@@ -478,9 +328,11 @@ class RestorePlanner {
 
   void add_claim(const std::string& service, uint64_t slot, const std::string& volume,
                  const model::Node& node) {
-    const model::VolumeClaimId id = id_of_claim(service, slot, volume);
+    const model::VolumeClaimId id =
+        model::claim_id({.service_name = service, .slot = slot}, volume);
     if (std::ranges::count(plan_.claims, id, &VolumeClaim::id) == 0)
-      plan_.claims.push_back({id, {}, service, slot, volume, node.id, node.description.hostname});
+      plan_.claims.push_back(
+          {id, {}, service, slot, volume, {}, {node.id, node.description.hostname}});
   }
 
   // --- services
@@ -489,11 +341,11 @@ class RestorePlanner {
   bool may_start_empty(const store::View& state, const VolumeClaim& claim) const {
     const store::Row<model::Service> service = state.service_by_name(claim.service);
     ServiceMount mount{claim.service, claim.slot, "", claim.volume};
-    if (const auto row = state.get(model::record_id(claim.node, claim.volume))) {
+    if (const auto row = data::of(state, claim)) {
       const auto own = std::ranges::find(row->mounts, claim.service, &ServiceMount::service);
       if (own != row->mounts.end()) mount = *own;
     }
-    mount.labels = store::labels_of(*state.spec_of(*service), mount);
+    mount.labels = data::labels_of(*state.spec_of(*service), mount);
     return wish_.allow_empty || choice_of(mount, claim.volume).method == Method::off;
   }
 
@@ -510,7 +362,7 @@ class RestorePlanner {
   std::string use_entry(const model::Service& service, const model::ServiceSpec& spec, size_t index,
                         const ServiceMount& mount) {
     const Item& item = entries_[index].item;
-    if (!mount.source.empty() && !store::mount_in(spec, mount)) return "";
+    if (!mount.source.empty() && !data::mount_in(spec, mount)) return "";
     const auto is_current = [&](const Holder& one) {
       return one.service == spec.name && has_slot(service, spec, one.slot);
     };
@@ -557,6 +409,29 @@ class RestorePlanner {
     return "";
   }
 
+  // A renamed service that has yet to start in a slot would inherit the data of its former name. Ties it to
+  // that entry's target. Returns why it must not be created, or "".
+  std::string inherit_entry(const model::Service& service, const model::ServiceSpec& spec,
+                            size_t index) {
+    const Item& item = entries_[index].item;
+    for (const Holder& one : item.holders) {
+      // An earlier restore may have given it a claim on data that it has never mounted.
+      const bool has_claim =
+          one.service == spec.name && !one.claimed.empty() &&
+          std::ranges::count(item.mounts, spec.name, &ServiceMount::service) == 0 &&
+          data::is_current(saved_,
+                           {.service = one.service, .slot = one.slot, .volume = one.claimed});
+      if (!has_claim && !would_inherit(saved_, saved_, service, one)) continue;
+      if (is_filled(index)) {
+        add_claim(spec.name, one.slot, one.claimed, *view_.node(targets_[index].node));
+      } else if (has_slot(service, spec, one.slot) && !wish_.allow_empty &&
+                 is_wanted(restore_, item) && !used_as_it_is_.contains(index)) {
+        return item.title() + " isn't restored; to start without it, add --allow-empty";
+      }
+    }
+    return "";
+  }
+
   bool has_filled(const std::string& service) const {
     return std::ranges::any_of(targets_, [&](const auto& one) {
       return is_filled(one.first) && std::ranges::count(entries_[one.first].item.mounts, service,
@@ -577,15 +452,15 @@ class RestorePlanner {
     saved_.each_task_of_service(service.id, [&](const store::Row<model::Task>& task) {
       if (!task->wanted() || !task->node) return;
       const store::Row<model::ServiceSpec> spec = saved_.spec_of(*task);
-      for (const model::VolumeRecord& row : store::volumes_of(saved_, *task, *spec)) {
-        const auto stored = saved_.get(model::record_id(row.node, row.name));
+      for (const model::Data& row : data::declared_by(saved_, *task, *spec)) {
+        const auto stored = data::at(saved_, row.node, row.name);
         const std::string& source = row.mounts[0].source;
         if (!stored || stored->shared || stored->reported_shared ||
             model::is_named_by_task(source, *task, *spec) ||
             saved_.get(model::claim_id(*task, row.name)) ||
             saved_.get(model::claim_id(*task, source)))
           continue;
-        all.push_back({{}, {}, service.name, task->slot.number, row.name, row.node, row.hostname});
+        all.push_back({{}, {}, service.name, task->slot.number, row.name, stored->id});
       }
     });
     return all;
@@ -596,13 +471,14 @@ class RestorePlanner {
                          const VolumeClaim& data) {
     if (entry_of(data) || !has_slot(service, spec, data.slot)) return "";
     const store::Row<VolumeClaim> present = view_.get(data.id);
-    const model::NodeId home = present ? present->node : data.node;
+    const data::DataRow own = view_.get(present ? present->data : data.data);
+    const model::NodeId home = own ? own->node : data::place_of(saved_, data).node;
     const NodeRow node = substitutes_.node_for(home);
     // A bind without a claim or a label may be a folder for logs, or one that a program keeps in sync.
     const bool is_loose_bind =
         !data.id && model::names_a_bind(data.volume) && !model::guards_data(spec.labels);
-    const store::Row<model::VolumeRecord> row = view_.get(model::record_id(home, data.volume));
-    const bool is_there = model::names_a_bind(data.volume) || (row && !store::is_lost(view_, *row));
+    const store::Row<model::Data> row = data::at(view_, home, data.volume);
+    const bool is_there = model::names_a_bind(data.volume) || (row && !data::is_lost(view_, *row));
     if ((node && node->id == home && is_there) || is_loose_bind) {
       if (!may_start_empty(saved_, data))
         plan_.note(fmt::format(
@@ -641,10 +517,10 @@ class RestorePlanner {
   void keep_service(const model::Service& saved, const model::Service& present) {
     plan_.note("service " + saved.name + " exists, and keeps its settings");
     if (!has_filled(saved.name)) return;
-    for (const auto& row : view_.tagged<model::VolumeRecord>(store::mounted_by_tag(saved.name))) {
+    for (const auto& row : data::mounted_by(view_, saved.name)) {
       const auto is_it = [&](const Entry& one) { return one.item.name == row->name; };
       const auto is_used = [&](const ServiceMount& mount) {
-        return mount.service == saved.name && is_still_mounted(view_, mount) &&
+        return mount.service == saved.name && data::is_still_mounted(view_, mount) &&
                choice_of(mount, row->name).method > Method::off;
       };
       if (!row->unwritten && std::ranges::any_of(row->mounts, is_used) &&
@@ -674,19 +550,26 @@ class RestorePlanner {
     if (!own) return plan_.leave_out(title + ": " + own.error().message);
     if (present) return keep_service(service, *present);
     const model::ServiceSpec spec = objects_.spec_for(service);
-    const size_t claims_before = plan_.claims.size();
+    const size_t claims_before = plan_.claims.size(), notes_before = plan_.notes.size();
     std::string obstacle = missing_cluster_volume(service, spec);
     for (size_t index = 0; index < entries_.size(); ++index) {
       for (const ServiceMount& mount : entries_[index].item.mounts) {
         if (obstacle.empty() && mount.service == spec.name)
           obstacle = use_entry(service, spec, index, mount);
       }
+      if (obstacle.empty()) obstacle = inherit_entry(service, spec, index);
     }
     for (const VolumeClaim& data : saved_data(service)) {
       if (obstacle.empty()) obstacle = do_without(service, spec, data);
     }
+    std::set<model::NodeId> nodes;
+    for (const VolumeClaim& claim : plan_.claims) {
+      if (claim.service == spec.name) nodes.insert(claim.place.node);
+    }
+    if (obstacle.empty()) obstacle = homes_.second_writer(spec, nodes);
     if (obstacle.empty()) return objects_.add_service(spec);
     plan_.claims.resize(claims_before);
+    plan_.notes.resize(notes_before);
     plan_.leave_out(title + ": " + obstacle);
   }
 
@@ -695,10 +578,8 @@ class RestorePlanner {
   void add_targets() {
     for (auto& [index, target] : targets_) {
       const Item& item = entries_[index].item;
-      for (const ServiceMount& mount : item.mounts) {
-        if (is_still_mounted(view_, mount)) target.services.push_back(mount.service);
-      }
-      for (const auto& row : store::records_named(view_, target.name)) {
+      add_users(restore_, homes_, target);
+      for (const auto& row : data::named(view_, target.name)) {
         const bool is_same = item.kind == Item::Kind::shared
                                  ? row->shared
                                  : item.reported_shared && row->reported_shared;
@@ -707,16 +588,6 @@ class RestorePlanner {
       }
       if (is_filled(index) && target.node) add_record(item, target);
       plan_.targets.push_back(target);
-    }
-    std::ranges::stable_sort(plan_.targets, {}, [](const Target& one) {
-      return folder_of(one).empty() ? one.name : folder_of(one);
-    });
-    for (auto one = plan_.targets.begin(); one != plan_.targets.end(); ++one) {
-      one->overlaps = std::any_of(plan_.targets.begin(), one, [&](const Target& earlier) {
-        return earlier.node == one->node
-                   ? model::is_in_folder(folder_of(*one), folder_of(earlier))
-                   : earlier.name == one->name && entries_[one->entry].item.reported_shared;
-      });
     }
   }
 
@@ -731,9 +602,10 @@ class RestorePlanner {
                               .labels = item.labels,
                               .mounts = item.mounts,
                               .owner = owner_of(restore_, item)}});
-    const model::NodeId home = home_of(item);
-    if (store::is_silent(view_, home) && view_.get(model::record_id(home, item.name)))
-      plan_.records.push_back({Kind::removed, {.name = item.name, .node = home}});
+    const data::DataRow& home = homes_[target.entry].row;
+    if (home && !home->is_removed() && store::is_silent(view_, home->node))
+      plan_.records.push_back(
+          {Kind::removed, {.id = home->id, .name = home->name, .node = home->node}});
   }
 
   const Restore& restore_;
@@ -742,35 +614,30 @@ class RestorePlanner {
   const std::vector<Entry>& entries_;
   const RestoreWish& wish_;
   const Substitutes& substitutes_;
+  const Homes homes_;
   RestorePlan plan_;
   RestoreObjects objects_;
   std::map<size_t, Target> targets_;  // by entry
   std::map<size_t, NodeRow>
       used_as_it_is_;  // others' entries that exist, each with its node if any
   std::set<size_t> tried_;
-  std::set<size_t> surplus_;  // the entries whose node takes another copy of the same name
+  std::set<size_t> stranded_;  // the entries whose replicas must wait for another of their volumes
+  std::set<size_t> surplus_;   // the entries whose node takes another copy of the same name
   std::set<std::pair<model::NodeId, std::string>> taken_;
   std::optional<std::map<std::string, std::vector<VolumeClaim>>> claims_by_service_;  // of saved_
 };
 
 }  // namespace
 
-void RestorePlan::note(const std::string& text) {
-  if (std::ranges::count(notes, text) == 0) notes.push_back(text);
-}
-
-void RestorePlan::leave_out(const std::string& text) {
-  if (std::ranges::count(left_out, text) == 0) left_out.push_back(text);
-}
-
-std::string Target::title() const {
-  return (model::names_a_bind(name) ? is_file ? "file " : "folder " : "volume ") + name +
-         (node ? " on " + hostname : "");
-}
-
 Result<RestorePlan> plan_restore(const Restore& restore, model::IdSource& ids) {
-  SKEP_TRY_ASSIGN(const Substitutes substitutes, Substitutes::choose(restore));
-  return RestorePlanner(restore, substitutes).run(ids);
+  if (!data::is_migrated(restore.view))
+    return fail(ErrorKind::precondition,
+                "the managers are being upgraded; finish that first (see `skep status`)");
+  store::Draft saved(restore.saved);
+  if (!data::is_migrated(saved)) data::migrate(saved, ids);
+  const Restore migrated{saved, restore.manifest, restore.view, restore.wish, restore.now};
+  SKEP_TRY_ASSIGN(const Substitutes substitutes, Substitutes::choose(migrated));
+  return RestorePlanner(migrated, substitutes).run(ids);
 }
 
 }  // namespace skep::backup

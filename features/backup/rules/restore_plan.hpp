@@ -6,10 +6,12 @@
 //
 // The caller fills the targets, plans again with those that have failed, and only then makes the
 // writes. A service is in the plan only if it will mount what was restored. So one bad volume costs
-// its own services, and none starts without its data. See docs/internals/decisions/0139. Pure; any
+// its own services, and none starts without its data or as its second writer. See docs/internals/decisions/0139. Pure; any
 // thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
+
+#include <algorithm>
 
 #include "core/requests/user_requests.hpp"
 #include "core/rules/features.hpp"
@@ -34,13 +36,18 @@ struct RestorePlan {
   std::vector<model::StackChange> stacks;  // a service outside a stack has a nameless one
   // Each is taken and ended at once. That replaces the tasks that are still in their grace period on
   // a lost node, and would return to the old data if the node came back.
-  std::vector<model::VolumeLease> evictions;
+  std::vector<model::Operation> evictions;
 
   std::vector<std::string> notes;     // sentences on what differs from the backup
   std::vector<std::string> left_out;  // sentences on what can't be restored yet, with a way out
 
-  void note(const std::string& text);       // each sentence is kept once
-  void leave_out(const std::string& text);  // the same
+  // Each sentence is kept once.
+  void note(const std::string& text) {
+    if (std::ranges::count(notes, text) == 0) notes.push_back(text);
+  }
+  void leave_out(const std::string& text) {
+    if (std::ranges::count(left_out, text) == 0) left_out.push_back(text);
+  }
 };
 
 // The inputs of a restore. The references outlive the planning.
@@ -54,7 +61,7 @@ struct Restore {
 
 // Reads all of `restore.saved`. `ids` serves a trial of the writes, which leaves out the stacks that
 // don't fit, such as for a port that is taken. Errors: not_found if the backup lacks the stack or the
-// volume; invalid for a wish that makes no sense.
+// volume; invalid for a wish that makes no sense; precondition during an upgrade from skep 1.0.
 Result<RestorePlan> plan_restore(const Restore& restore, model::IdSource& ids);
 
 }  // namespace skep::backup

@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <algorithm>
+
 #include "features/backup/rules/manifest.hpp"
 
 namespace skep::backup {
@@ -30,6 +32,8 @@ struct Target {
   model::Labels labels{};
   bool must_exist = false;  // the managers don't know how it was made
   bool is_file = false;
+  // The managers have no data there. A volume that its node has may be marked with a former id.
+  bool is_unknown = false;
   // Filling an earlier target may put files into this one, which are then no reason to refuse.
   bool overlaps = false;
   std::vector<model::NodeId> other_nodes{};  // whose tasks mount the same share, and must stop
@@ -39,5 +43,14 @@ struct Target {
   // "volume data on node2".
   std::string title() const;
 };
+
+// Whether two plans fill the same volumes. The targets of the entries `failed` may be anywhere.
+inline bool fill_the_same(const std::vector<uint64_t>& failed, const std::vector<Target>& first,
+                          const std::vector<Target>& second) {
+  return std::ranges::equal(first, second, [&](const Target& a, const Target& b) {
+    return a.entry == b.entry &&
+           ((a.name == b.name && a.node == b.node) || std::ranges::count(failed, a.entry) > 0);
+  });
+}
 
 }  // namespace skep::backup

@@ -6,12 +6,12 @@
 
 #include <algorithm>
 
+#include "core/data/owners.hpp"
 #include "core/rules/constraint.hpp"
 #include "core/rules/features.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/mounts.hpp"
 #include "core/rules/roles.hpp"
-#include "core/store/volume_records.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::backup {
@@ -29,10 +29,10 @@ class SavePlanner {
     view.each_task([&](const store::Row<model::Task>& task) {
       if (task->ended() || !task->node) return;
       for (const model::TaskVolume& one : task->volumes) users_[{one.name, {}}].push_back(task);
-      for (const model::VolumeRecord& row : store::volumes_of(view, *task, *view.spec_of(*task)))
+      for (const model::Data& row : data::declared_by(view, *task, *view.spec_of(*task)))
         users_[{row.name, task->node}].push_back(task);
     });
-    view.each<model::VolumeLease>([&](const store::Row<model::VolumeLease>& lease) {
+    view.each<model::Operation>([&](const store::Row<model::Operation>& lease) {
       if (lease->lasting) restoring_.insert(lease->volumes.begin(), lease->volumes.end());
     });
   }
@@ -47,6 +47,8 @@ class SavePlanner {
     Step step{.item = item,
               .reader = item.node,
               .may_be_absent = !holding.is_confirmed,
+              .is_filled = holding.is_filled,
+              .epoch = holding.epoch,
               .outer_bind = outer_bind(view_, item.folder())};
     if (item.kind == Item::Kind::shared) choose_reader(holding, tasks, step);
     for (const model::ServiceMount& mount : item.mounts) add_commands(mount, tasks, step);
@@ -87,15 +89,16 @@ class SavePlanner {
 
  private:
   store::Row<model::ServiceSpec> spec_of(const model::ServiceMount& mount) const {
-    return is_still_mounted(view_, mount) ? view_.spec_of(*view_.service_by_name(mount.service))
-                                          : nullptr;
+    return data::is_still_mounted(view_, mount)
+               ? view_.spec_of(*view_.service_by_name(mount.service))
+               : nullptr;
   }
 
   // Also those that only read it, or that bind something inside it.
   Tasks users_of_folder(const Item& item) const {
     Tasks tasks;
     view_.each_task_of_node(item.node, [&](const store::Row<model::Task>& task) {
-      if (!task->ended() && store::mounts_volume(view_, *task, item.name)) tasks.push_back(task);
+      if (!task->ended() && data::mounts_volume(view_, *task, item.name)) tasks.push_back(task);
     });
     return tasks;
   }
@@ -119,8 +122,7 @@ class SavePlanner {
   // A stop ends a task, so another must be able to take its place without harm.
   std::string reason_not_to_stop(const Tasks& tasks) const {
     for (const store::Row<model::Task>& task : tasks) {
-      const store::Row<model::Node> node = view_.node(task->node);
-      if (!task->wanted() || !node) continue;
+      if (!task->wanted() || !view_.node(task->node)) continue;
       if (model::is_job(view_.spec_of(*task)->mode))
         return "job " + task->service_name +
                " is running, and a stop would repeat it; try again later, or use skep.backup=pause";
@@ -128,9 +130,6 @@ class SavePlanner {
         return "the one-off command " + task->service_name +
                " is running, and a stop would cut it short; try again later, or use "
                "skep.backup=pause";
-      if (node->spec.availability == model::NodeAvailability::pause)
-        return "service " + task->service_name + " couldn't start again on the paused node " +
-               node->description.hostname + "; make that active";
     }
     return "";
   }
@@ -276,7 +275,9 @@ SavePlan plan_backup(const store::View& view) {
 
 bool is_uncovered(const store::View& view, const Holding& holding) {
   const Item& item = holding.item;
-  const auto is_used = [&](const model::ServiceMount& one) { return is_still_mounted(view, one); };
+  const auto is_used = [&](const model::ServiceMount& one) {
+    return data::is_still_mounted(view, one);
+  };
   return item.method == Method::none && !holding.is_lost &&
          (item.kind == Item::Kind::cluster || std::ranges::any_of(item.mounts, is_used));
 }
@@ -311,10 +312,15 @@ std::vector<std::string> uncovered(const store::View& view, const std::vector<Ho
   return {names.begin(), names.end()};
 }
 
+bool has_running_restore(const store::View& view, const model::Operation& mark) {
+  return nullptr != view.first<model::Operation>([&](const model::Operation& hold) {
+    return hold.writes && hold.purpose == kRestorePurpose &&
+           std::ranges::find_first_of(hold.volumes, mark.volumes) != hold.volumes.end();
+  });
+}
+
 std::string unfinished_restore_advice(const std::string& options) {
-  return "no task starts on the restore's volumes until it is finished. If it is interrupted, "
-         "repeat it with " +
-         options +
+  return "no task starts on the restore's volumes until it is finished. Repeat it with " + options +
          ", or accept a mix of old and restored data with `skep backup restore --abandon`";
 }
 

@@ -7,6 +7,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include "core/model/operation.hpp"
 #include "features/backup/rules/item.hpp"
 
 namespace skep::backup {
@@ -27,6 +28,8 @@ struct Step {
   std::string obstacle{};           // why it can't be saved now, with a way out; empty: none
   bool may_clear = false;           // the obstacle is a task that may be about to start
   bool may_be_absent = false;       // no task has started with it, so it need not exist
+  bool is_filled = false;  // a person has put files into it, perhaps in place of other data
+  uint64_t epoch = 0;      // of a local item's data
   // A share that no task mounts. It is mounted under another name for the copy, because a node may
   // have anything under its own.
   bool is_mounted_anew = false;
@@ -62,6 +65,11 @@ bool is_uncovered(const store::View& view, const Holding& holding);
 // Names the data that isn't saved although no label says `off`. While backups are off, that is all
 // for which a label asks.
 std::vector<std::string> uncovered(const store::View& view, const std::vector<Holding>& all);
+
+// The purpose of the holds of a restore.
+inline constexpr char kRestorePurpose[] = "a restore";
+// Whether a restore is at work on one of the volumes that the lasting hold `mark` names.
+bool has_running_restore(const store::View& view, const model::Operation& mark);
 
 // Says what an unfinished restore means, and how to end it. `options` select its backup and volumes.
 std::string unfinished_restore_advice(const std::string& options);

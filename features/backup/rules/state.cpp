@@ -14,7 +14,7 @@ constexpr std::chrono::hours kOverdueAfter{1};
 // All of these are in the cluster's row, which many writes repeat.
 constexpr size_t kRunsKept = 10;
 constexpr size_t kFailureBytesMax = 1000;
-constexpr size_t kCopiesBytesMax = 64 << 10;  // about 1 000 volumes
+constexpr size_t kCopiesBytesMax = 80 << 10;  // about 1 000 volumes
 
 }  // namespace
 
@@ -70,13 +70,26 @@ std::string last_failure(const model::Backups& backups) {
 std::vector<model::BackupCopy> copies_in(const Manifest& manifest) {
   std::vector<model::BackupCopy> copies;
   for (const Entry& one : manifest.entries)
-    copies.push_back({one.item.key(), one.copy.time, one.copy.bytes, one.copy.lacked_room});
+    copies.push_back(
+        {one.item.key(), one.copy.time, one.copy.bytes, one.copy.lacked_room, one.item.data});
   std::ranges::stable_sort(copies, {}, &model::BackupCopy::time);
   size_t bytes = 0;
   std::erase_if(copies, [&](const model::BackupCopy& one) {
-    return (bytes += one.key.size() + sizeof one.time + sizeof one.bytes) > kCopiesBytesMax;
+    return (bytes += one.key.size() + sizeof one.time + sizeof one.bytes + sizeof one.data) >
+           kCopiesBytesMax;
   });
   return copies;
+}
+
+KnownCopies::KnownCopies(const model::Backups& backups) {
+  for (const model::BackupCopy& copy : backups.copies)
+    copies_[copy.data ? copy.data.str() : copy.key] = copy;
+}
+
+model::BackupCopy KnownCopies::of(const Item& item) const {
+  auto found = copies_.find(item.data.str());
+  if (found == copies_.end()) found = copies_.find(item.key());
+  return found == copies_.end() ? model::BackupCopy() : found->second;
 }
 
 std::string why_overdue(const model::Backups& backups, model::WallTime now) {

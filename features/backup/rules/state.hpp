@@ -41,6 +41,17 @@ std::string last_failure(const model::Backups& backups);
 // What the cluster remembers of the manifest's copies. Of too many, it keeps the oldest.
 std::vector<model::BackupCopy> copies_in(const Manifest& manifest);
 
+// Finds items among those copies. Local data is found by its id, wherever it has moved.
+class KnownCopies {
+ public:
+  explicit KnownCopies(const model::Backups& backups);
+  // The item's copy; one without a time if there is none.
+  model::BackupCopy of(const Item& item) const;
+
+ private:
+  std::map<std::string, model::BackupCopy> copies_;  // by the data's id, or else by key
+};
+
 // Says why a scheduled backup is more than an hour late. Empty if none is.
 std::string why_overdue(const model::Backups& backups, model::WallTime now);
 

@@ -7,9 +7,9 @@
 
 #include <algorithm>
 
+#include "core/data/adopt.hpp"
 #include "core/rules/constraint.hpp"
 #include "core/rules/system_objects.hpp"
-#include "core/store/volume_records.hpp"
 #include "core/store/volumes.hpp"
 #include "features/backup/rules/state.hpp"
 
@@ -29,7 +29,7 @@ Result<Substitutes> Substitutes::choose(const Restore& restore) {
       all.chosen_[id(old)] = view.node(id(next));
   }
   for (const auto& [from, to] : restore.wish.substitutes) {
-    const store::Row<Node> next = all.ready_node(to);
+    const store::Row<Node> next = ready_node(view, to);
     bool is_known = false;
     for (const auto& [id, node] : all.lost_) {
       if (node.description.hostname != from) continue;
@@ -57,12 +57,12 @@ void Substitutes::find_lost_nodes() {
   });
   for (const Entry& one : restore_->manifest.entries) add(one.item.node, one.item.hostname);
   for (const store::View* state : {&restore_->saved, &restore_->view})
-    state->each<model::VolumeClaim>([&](const auto& claim) { add(claim->node, claim->hostname); });
+    state->each<model::Data>([&](const data::DataRow& row) { add(row->node, row->hostname); });
 }
 
-store::Row<Node> Substitutes::ready_node(const std::string& hostname) const {
-  return restore_->view.first<Node>(
-      [&](const Node& one) { return one.is_ready() && one.description.hostname == hostname; });
+store::Row<Node> ready_node(const store::View& view, const std::string& hostname) {
+  const store::Row<Node> node = data::node_called(view, hostname);
+  return node && node->is_ready() ? node : nullptr;
 }
 
 // Counts the mounts on `old` whose service couldn't run on `next`, even as its substitute.
@@ -73,7 +73,7 @@ size_t Substitutes::misfits(const Node& old, Node next) const {
   if (restore_->wish.is_whole())
     next.spec.labels.insert(old.spec.labels.begin(), old.spec.labels.end());
   size_t count = 0;
-  for (const store::Row<model::VolumeRecord>& row : store::records_on(saved, old.id)) {
+  for (const store::Row<model::Data>& row : data::on(saved, old.id)) {
     for (const model::ServiceMount& mount : row->mounts) {
       const store::Row<model::Service> service = saved.service_by_name(mount.service);
       count += service && !model::satisfies_constraints(next, saved.spec_of(*service)->task);
@@ -88,13 +88,13 @@ void Substitutes::fill_gaps() {
   std::map<model::NodeId, size_t> taken;
   for (const auto& [id, node] : lost_) {
     if (restore_->view.node(id)) continue;  // this cluster's own, which may return
-    if (const store::Row<Node> namesake = ready_node(node.description.hostname))
+    if (const store::Row<Node> namesake = ready_node(restore_->view, node.description.hostname))
       chosen_.try_emplace(id, namesake);
     const store::Row<Node> old = restore_->saved.node(id);
     if (chosen_.contains(id)) {
       ++taken[chosen_[id]->id];
     } else {
-      const bool is_empty = store::records_on(restore_->saved, id).empty();
+      const bool is_empty = data::on(restore_->saved, id).empty();
       open.emplace(std::pair(is_empty, !old || old->has_left()), &node);
     }
   }

@@ -11,6 +11,9 @@
 
 namespace skep::backup {
 
+// The node that a person means by `hostname`, if it is ready; or null.
+store::Row<model::Node> ready_node(const store::View& view, const std::string& hostname);
+
 class Substitutes {
  public:
   // Errors: invalid if the wish names a node that isn't lost, or a substitute that isn't ready.
@@ -28,7 +31,6 @@ class Substitutes {
  private:
   explicit Substitutes(const Restore& restore) : restore_(&restore) {}
   void find_lost_nodes();
-  store::Row<model::Node> ready_node(const std::string& hostname) const;
   size_t misfits(const model::Node& old, model::Node next) const;
   void fill_gaps();
 

@@ -54,14 +54,15 @@ Result<std::string> service_in(const Daemon& daemon, const std::string& stack,
 // The copy's task; null if it has none yet.
 Result<Json> task_of(const Daemon& daemon, const std::string& copy) {
   SKEP_TRY_ASSIGN(const std::string filter, cli::filters_value({"service=" + copy}));
-  SKEP_TRY_ASSIGN(const Json tasks, daemon.get("/tasks?filters=" + filter));
+  SKEP_TRY_ASSIGN(const Json tasks, daemon.get("/tasks?fold=1&filters=" + filter));
   return tasks.empty() ? Json() : tasks.front();
 }
 
 // Polls until the copy's task has a container, and returns the task's id. Fails if no node takes
-// the task within kUnplacedMax. The managers end a preparation that lasts over an hour.
+// the task within kUnplacedMax, unless it waits for an operation on its data, such as a move. The
+// managers end a preparation that lasts over an hour.
 Result<std::string> await_container(const Daemon& daemon, const std::string& copy) {
-  const model::WallTime began = cli::now();
+  model::WallTime began = cli::now();
   std::string shown;
   for (;; std::this_thread::sleep_for(std::chrono::milliseconds(50))) {
     SKEP_TRY_ASSIGN(const Json task, task_of(daemon, copy));
@@ -69,10 +70,13 @@ Result<std::string> await_container(const Daemon& daemon, const std::string& cop
                       error = model::printable(text_at(task, "/Status/Err"));
     if (model::is_among(state, "ready starting")) return text_at(task, "/ID");
     const bool is_placed = !text_at(task, "/NodeID").empty();
+    const bool awaits_data =
+        cli::condition_text(task, model::ConditionKind::awaits_operation).has_value();
+    if (awaits_data) began = cli::now();
     if (is_placed ? text_at(task, "/DesiredState") != "running" : cli::now() - began > kUnplacedMax)
       return fail(ErrorKind::unavailable,
                   "the command can't start: " + (error.empty() ? "its task was stopped" : error));
-    if (is_placed && !error.empty() && std::exchange(shown, error) != error)
+    if ((is_placed || awaits_data) && !error.empty() && std::exchange(shown, error) != error)
       cli::say(error, stderr);
   }
 }

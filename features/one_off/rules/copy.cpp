@@ -1,16 +1,19 @@
 // Copies a service's spec, takes out all by which others find or watch the service, and ties the copy to
-// the node with its data.
+// its data: by claims where there are any, because those follow a move, and otherwise by a constraint.
 // SPDX-License-Identifier: Apache-2.0
 #include "features/one_off/rules/copy.hpp"
 
 #include <algorithm>
 
+#include "core/data/where.hpp"
 #include "core/model/limits.hpp"
 #include "core/model/stack.hpp"
 #include "core/orchestrator/restart.hpp"
+#include "core/requests/feature_level.hpp"
 #include "core/rules/docker_paths.hpp"
 #include "core/rules/host_grants.hpp"
 #include "core/rules/local_volumes.hpp"
+#include "core/rules/modes.hpp"
 #include "core/rules/network_attachments.hpp"
 #include "core/rules/networks.hpp"
 #include "core/rules/project_folders.hpp"
@@ -18,7 +21,6 @@
 #include "core/rules/validate.hpp"
 #include "core/scheduler/filters.hpp"
 #include "core/scheduler/volume_nodes.hpp"
-#include "core/store/volume_records.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::one_off {
@@ -43,17 +45,51 @@ store::Row<model::Task> first_placed(const store::View& view, const model::Servi
 // The node on which the copy sees the service's files; null if any will do.
 Result<store::Row<model::Node>> node_with_data(const store::View& view, const model::Task& first,
                                                const store::Row<model::Task>& placed) {
-  if (const auto recorded = scheduler::volume_node_of(view, first)) {
+  std::optional<scheduler::VolumeNode> recorded = scheduler::volume_node_of(view, first);
+  // A renamed service has no claim until it has started.
+  for (const std::string& volume : data::slot_volumes(view, first)) {
+    size_t reads = 0;
+    const data::ClaimRow claim = data::nearest_claim(view, first, volume, reads);
+    if (recorded || !claim || data::is_current(view, *claim) ||
+        (placed && placed->slot == first.slot))
+      continue;
+    const data::DataRow row = data::of(view, *claim);
+    const store::Row<model::Node> node = row ? data::node_of(view, *row) : nullptr;
+    if (node && !node->has_left() && model::satisfies_constraints(*node, view.spec_of(first)->task))
+      recorded = {.data = row, .node = node};
+  }
+  if (recorded) {
     if (recorded->node && scheduler::takes_tasks(*recorded->node)) return recorded->node;
     return fail(ErrorKind::unavailable,
-                "volume " + recorded->claim->volume + " is on " + recorded->claim->hostname +
-                    ", and " + scheduler::obstacle_at(recorded->node, "it takes no tasks") +
+                "volume " + recorded->data->name + " is on " + recorded->data->hostname + ", and " +
+                    scheduler::obstacle_at(recorded->node, "it takes no tasks") +
                     "; bring that node back, or restore the volume on another");
   }
   const bool has_files =
       std::ranges::any_of(view.spec_of(first)->task.container.mounts,
                           [](const model::Mount& mount) { return !mount.source.empty(); });
   return placed && has_files ? view.node(placed->node) : nullptr;
+}
+
+// A template may have the service's name or its slot, which the copy doesn't have. A global service's slot is a node.
+Status expand_sources(const store::View& view, const model::Task& first,
+                      const store::Row<model::Task>& placed, std::vector<model::Mount>& mounts) {
+  const store::Row<model::ServiceSpec> spec = view.spec_of(first);
+  model::Task second = first;
+  ++second.slot.number;
+  for (model::Mount& mount : mounts) {
+    std::string name = model::mount_text(mount.source, first, *spec, nullptr);
+    if (model::is_global(spec->mode) &&
+        name != model::mount_text(mount.source, second, *spec, nullptr)) {
+      if (!placed)
+        return fail(ErrorKind::unavailable,
+                    spec->name + " has its own " + mount.source +
+                        " on each node, and runs on none; try again when it has a task");
+      name = model::mount_text(mount.source, *placed, *spec, view.node(placed->node).get());
+    }
+    if (!name.empty()) mount.source = name;
+  }
+  return {};
 }
 
 void set_process(const Process& process, model::ContainerSpec& container) {
@@ -80,7 +116,7 @@ Result<model::ServiceSpec> copy_for(const store::View& view, const model::Servic
   const model::Task first = orchestrator::make_task(service, service.job ? 0 : 1, {}, {});
   const store::Row<model::Task> placed = first_placed(view, service);
   const auto is_written = [&](const model::Mount& mount) {
-    return !mount.read_only && (store::may_be_local(view, mount) || model::is_data_bind(mount)) &&
+    return !mount.read_only && (data::may_be_local(view, mount) || model::is_data_bind(mount)) &&
            !(placed && model::is_unwritten(placed->status, mount.source));
   };
   if (process.args.empty() && process.entrypoint.empty() &&
@@ -113,18 +149,32 @@ Result<model::ServiceSpec> copy_for(const store::View& view, const model::Servic
     for (const auto option : {model::kAddressOption, model::kMacOption})
       attachment.options.erase(std::string(option));
   }
-  if (node && !task.placement) task.placement.emplace();
-  if (node) task.placement->constraints.push_back("node.id==" + node->id.str());
   model::ContainerSpec& container = task.container;
   set_process(process, container);
   container.hostname.clear();
   container.labels.clear();  // a proxy would send it requests
   container.health_check = model::HealthCheck{.test = {"NONE"}};
-  for (model::Mount& mount : container.mounts) {  // a template may have the service's name
-    const std::string name = model::mount_text(mount.source, first, *source, nullptr);
-    if (!name.empty()) mount.source = name;
+  SKEP_TRY(expand_sources(view, first, placed, container.mounts));
+  if (model::label_value(copy.labels, model::kVolumesLabel) == "move")
+    copy.labels.erase(std::string(model::kVolumesLabel));
+  if (!claims_for(view, service, copy).empty()) {
+    SKEP_TRY(requests::needs_level(view, model::FeatureLevel::data_ids,
+                                   "a command on a service's data"));
+  } else if (node) {
+    if (!task.placement) task.placement.emplace();
+    task.placement->constraints.push_back("node.id==" + node->id.str());
   }
   return copy;
+}
+
+std::vector<data::ClaimRow> claims_for(const store::View& view, const model::Service& service,
+                                       const model::ServiceSpec& copy) {
+  const std::vector<std::string> names = model::shareable_volumes(copy);
+  std::vector<data::ClaimRow> claims =
+      data::slot_claims(view, orchestrator::make_task(service, service.job ? 0 : 1, {}, {}));
+  std::erase_if(claims,
+                [&](const auto& claim) { return std::ranges::count(names, claim->volume) == 0; });
+  return claims;
 }
 
 }  // namespace skep::one_off

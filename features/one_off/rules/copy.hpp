@@ -2,7 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include "core/store/view.hpp"
+#include "core/data/where.hpp"
 
 namespace skep::one_off {
 
@@ -22,5 +22,9 @@ struct Process {
 // it; conflict if it would be a second server on the service's data.
 Result<model::ServiceSpec> copy_for(const store::View& view, const model::Service& service,
                                     const Process& process, const std::string& suffix);
+
+// The claims of the service's first replica that lead its copy to the same volumes.
+std::vector<data::ClaimRow> claims_for(const store::View& view, const model::Service& service,
+                                       const model::ServiceSpec& copy);
 
 }  // namespace skep::one_off

@@ -1,4 +1,4 @@
-// The planner module that cleans up after one-off commands.
+// The planner module that gives a one-off command its service's data, and cleans up after it.
 //
 // A client removes its copy of the service when the command has ended. If the client dies, the node
 // stops the command, and this module removes the copy, as it does when the service is removed. It also takes every copy out of the records of
@@ -8,10 +8,15 @@
 
 #include <algorithm>
 
+#include "core/data/changes.hpp"
+#include "core/orchestrator/restart.hpp"
 #include "core/planner/module.hpp"
 #include "core/rules/features.hpp"
+#include "core/rules/modes.hpp"
+#include "core/rules/project_folders.hpp"
 #include "core/store/tags.hpp"
 #include "core/store/volumes.hpp"
+#include "features/one_off/rules/copy.hpp"
 
 namespace skep::one_off {
 namespace {
@@ -27,28 +32,59 @@ bool is_abandoned(const store::View& view, const model::Service& copy, model::Wa
     const bool goes_on = task->node && task->wanted() && !task->ended();
     is_in_use |=
         age < kIdleMax ||
+        (task->wanted() && task->status.conditions.has(model::ConditionKind::awaits_operation)) ||
         (goes_on && (task->status.state == model::TaskState::running || age < kPreparationMax));
   });
   return !is_in_use;
 }
 
-// A record that only the copy has stays: it leads the service's first task to what the command wrote.
+// A record that only the copy has stays: it leads a later service to what the command wrote.
 void erase_traces(store::Draft& draft, const model::Task& task) {
-  for (const store::Row<model::VolumeClaim>& own : store::slot_claims(draft, task)) {
-    const auto is_others = [&](const store::Row<model::VolumeClaim>& claim) {
-      return claim->service != own->service && claim->node == own->node;
-    };
-    if (std::ranges::any_of(draft.tagged<model::VolumeClaim>(store::claim_tag(own->volume)),
-                            is_others))
-      draft.erase(own->id);
+  for (const store::Row<model::VolumeClaim>& own : data::slot_claims(draft, task)) {
+    if (data::claims_on(draft, own->data).size() > 1) data::release(draft, own->id);
   }
-  for (const auto& stored :
-       draft.tagged<model::VolumeRecord>(store::mounted_by_tag(task.service_name))) {
-    model::VolumeRecord row = *stored;
-    std::erase_if(row.mounts,
-                  [&](const auto& mount) { return mount.service == task.service_name; });
-    if (!row.mounts.empty()) draft.put(std::move(row));
+  data::forget_service(draft, task.service_name);
+}
+
+void share_claims(store::Draft& draft, const model::Service& copy) {
+  const store::Row<model::ServiceSpec> spec = draft.spec_of(copy);
+  const auto source =
+      draft.service_by_name(model::label_value(spec->labels, model::kAttendedLabel));
+  if (!source) return;
+  const model::Task task{.service_name = copy.name, .slot = model::Slot(1)};
+  for (const data::ClaimRow& claim : claims_for(draft, *source, *spec)) {
+    if (!draft.get(model::claim_id(task, claim->volume)))
+      data::claim(draft, task, claim->volume, *data::of(draft, *claim));
   }
+}
+
+// A command may be the first to write to its service's volumes. The first replica must then find them, and
+// the service's labels say whether a backup saves them.
+void pass_data_on(store::Draft& draft, const model::Task& task) {
+  const store::Row<model::ServiceSpec> spec = draft.spec_of(task);
+  const store::Row<model::Service> source =
+      spec ? draft.service_by_name(model::label_value(spec->labels, model::kAttendedLabel))
+           : nullptr;
+  if (!source) return;
+  model::Task first = orchestrator::make_task(*source, source->job ? 0 : 1, {}, {});
+  first.node = task.node;
+  if (model::is_global(draft.spec_of(*source)->mode)) first.slot = task.node;
+  data::follow_stand_in(draft, task, first);
+}
+
+// Whether the command runs with an unwritten folder, whose data its service has on another node by now.
+bool is_left_behind(const store::View& view, const model::Service& copy) {
+  const store::Row<model::ServiceSpec> spec = view.spec_of(copy);
+  const auto source = view.service_by_name(model::label_value(spec->labels, model::kAttendedLabel));
+  bool found = false;
+  for (const auto& claim :
+       source ? claims_for(view, *source, *spec) : std::vector<data::ClaimRow>()) {
+    view.each_task_of_service(copy.id, [&](const store::Row<model::Task>& task) {
+      found |= !task->ended() && model::is_unwritten(task->status, claim->volume) &&
+               data::place_of(view, *claim).node != task->node;
+    });
+  }
+  return found;
 }
 
 class Cleanup final : public planner::Module {
@@ -57,18 +93,40 @@ class Cleanup final : public planner::Module {
 
   void on_service(const store::View& view, const planner::Change<model::Service>& change) override {
     if (change.after &&
-        view.spec_of(*change.after)->labels.contains(std::string(model::kAttendedLabel)))
-      copies_.insert(change.after->id);
+        view.spec_of(*change.after)->labels.contains(std::string(model::kAttendedLabel)) &&
+        copies_.insert(change.after->id).second)
+      created_.push_back(change.after->id);
     if (!change.after && !copies_.empty()) removed_.insert(change.before->name);
   }
 
   void on_task(const store::View&, const planner::Change<model::Task>& change) override {
-    if (!change.after && copies_.contains(change.before->service)) erased_.push_back(change.before);
+    if (!copies_.contains(change.row().service)) return;
+    if (!change.after) {
+      erased_.push_back(change.before);
+    } else if (data::has_used_volumes(*change.after) &&
+               (!change.before || !change.before->ended())) {
+      started_.push_back(change.after);
+    }
+  }
+
+  void on_claim(const store::View&, const planner::Change<model::VolumeClaim>& change) override {
+    has_new_claim_ |= !change.before;
   }
 
   void decide(store::Draft& draft, model::WallTime now, planner::Batch&) override {
-    for (const store::Row<model::Task>& task : std::exchange(erased_, {}))
-      erase_traces(draft, *task);
+    if (data::is_migrated(draft)) {
+      for (const model::ServiceId id : std::exchange(created_, {})) {
+        if (const store::Row<model::Service> copy = draft.service(id)) share_claims(draft, *copy);
+      }
+      for (const store::Row<model::Task>& task : std::exchange(started_, {}))
+        pass_data_on(draft, *task);
+      for (const store::Row<model::Task>& task : std::exchange(erased_, {}))
+        erase_traces(draft, *task);
+    }
+    for (const auto id : std::exchange(has_new_claim_, false) ? copies_ : decltype(copies_)()) {
+      const store::Row<model::Service> copy = draft.service(id);
+      if (copy && is_left_behind(draft, *copy)) draft.erase(id);
+    }
     const std::set<std::string> removed = std::exchange(removed_, {});
     for (const model::ServiceId id : removed.empty() ? std::set<model::ServiceId>() : copies_) {
       const store::Row<model::Service> copy = draft.service(id);
@@ -91,8 +149,10 @@ class Cleanup final : public planner::Module {
 
  private:
   std::set<model::ServiceId> copies_;  // until they and their tasks are gone
-  std::vector<store::Row<model::Task>> erased_;
+  std::vector<model::ServiceId> created_;
+  std::vector<store::Row<model::Task>> started_, erased_;
   std::set<std::string> removed_;  // the names of services, since the last decision
+  bool has_new_claim_ = false;
   model::WallTime next_check_;
 };
 

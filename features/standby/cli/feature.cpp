@@ -1,14 +1,15 @@
 // `skep standby`, and its part in `volume ls`, `volume move` and `skep machine`.
 //
-// The leader does a switch, and this only waits for it. So a switch goes on if the command is interrupted.
+// The leader does a switch or a conversion, and this only waits. So they go on if the command is interrupted.
 // SPDX-License-Identifier: Apache-2.0
 #include "features/standby/feature.hpp"
 
 #include <fmt/core.h>
 
 #include <nlohmann/json.hpp>
+#include <thread>
 
-#include "cli/client/volume_data.hpp"
+#include "cli/client/volume_operations.hpp"
 #include "cli/features.hpp"
 #include "cli/output/listing.hpp"
 #include "cli/output/terminal.hpp"
@@ -147,13 +148,9 @@ Status promote(const Daemon& daemon, const std::string& argument, bool force) {
   return {};
 }
 
-Result<int> convert(const Daemon& daemon, const std::string& argument) {
-  SKEP_TRY_ASSIGN(Json set, find_set(daemon, argument, "unconverted"));
-  const std::string name = text_at(set, "/Name"), node = text_at(set, "/Node");
-  cli::VolumeLease::Wish wish{.node = node, .purpose = "a conversion", .stops_users = true};
-  const auto path = [](const std::string& volume) {
-    return "/skep/v1/volumes/" + cli::url_escape(volume) + "/convert";
-  };
+// The volumes of the set that lack the driver with snapshots.
+Result<Strings> unconverted_volumes(const Daemon& daemon, const Json& set) {
+  const std::string node = text_at(set, "/Node");
   // An unwritten folder isn't in the set yet, and would end the standby with its first write.
   Strings volumes = texts_at(set, "/Unchecked");
   const Strings services = texts_at(set, "/Services");
@@ -164,25 +161,34 @@ Result<int> convert(const Daemon& daemon, const std::string& argument) {
         std::ranges::find_first_of(users, services) != users.end())
       volumes.push_back(text_at(record, "/Name"));
   }
+  Strings unconverted;
   for (const std::string& volume : volumes) {
     SKEP_TRY_ASSIGN(const Json shown,
                     daemon.on_node(node).get("/volumes/" + cli::url_escape(volume)));
-    if (text_at(shown, "/Driver") == "volume-btrfs") continue;
-    SKEP_TRY(daemon.on_node(node).post_without_timeout(path(volume) + "?check=1"));
-    wish.volumes.push_back(volume);
+    if (text_at(shown, "/Driver") != "volume-btrfs") unconverted.push_back(volume);
   }
-  if (wish.volumes.empty()) {
+  return unconverted;
+}
+
+Result<int> convert(const Daemon& daemon, const std::string& argument) {
+  SKEP_TRY_ASSIGN(const Json set, find_set(daemon, argument, "unconverted"));
+  const std::string name = text_at(set, "/Name"), node = text_at(set, "/Node");
+  SKEP_TRY_ASSIGN(const Strings volumes, unconverted_volumes(daemon, set));
+  if (volumes.empty()) {
     cli::say(name + " needs no conversion.");
     return 0;
   }
-  cli::say("Stopping " + name + " while its files are copied.");
-  SKEP_TRY_ASSIGN(const cli::VolumeLease lease, cli::VolumeLease::take(daemon, wish));
-  SKEP_TRY(lease.wait());
-  for (const std::string& volume : wish.volumes)
-    SKEP_TRY(daemon.on_node(node).post_without_timeout(path(volume)));
-  SKEP_TRY(lease.end());
-  SKEP_TRY(daemon.post(path_of(set, "move?to=" + node)));
-  cli::say("Converted " + model::join(wish.volumes, ", ") + ". " + name +
+  SKEP_TRY_ASSIGN(const auto running, cli::running_operations(daemon, "convert", volumes[0], node));
+  std::string id = running.empty() ? "" : running.front().id;
+  if (id.empty()) {
+    SKEP_TRY_ASSIGN(const Json begun, cli::begin_operation(daemon, "convert", volumes, node));
+    id = text_at(begun, "/ID");
+  }
+  SKEP_TRY_ASSIGN(
+      const cli::VolumeOperation ended,
+      cli::watch_operation(daemon, id, "Stopping " + name + " while its files are copied."));
+  if (!ended.failure.empty()) return fail(ErrorKind::conflict, ended.failure);
+  cli::say("Converted " + model::join(ended.volumes, ", ") + ". " + name +
            " is starting again, and its first standby copy follows.");
   return 0;
 }

@@ -6,7 +6,6 @@
 //                                       "HasLeft", "Unchecked", "IDs", "Copy", "Others", "Losers"}]
 //   POST /standbys/ID/move?to=          begins a switch, and answers {"To"}; the set's own node calls it off
 //   POST /standbys/ID/promote?to=       returns when the copy on that node is the live volume
-//   POST /volumes/NAME/convert?check=   on the volume's node: gives it the driver that has snapshots
 //
 // "Copy" is null or {"Node", "Hostname", "TakenAt", "Age"}. "Others" are the nodes that have or may have a
 // copy besides, and "Losers" those whose data has yet to become a spare. "IDs" has one for each volume.
@@ -17,11 +16,9 @@
 
 #include "core/base/time_text.hpp"
 #include "core/rules/project_folders.hpp"
-#include "daemon/agent/volumes/volume_snapshots.hpp"
 #include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/handler/lookup.hpp"
 #include "daemon/api/metrics/exposition.hpp"
-#include "daemon/base/log.hpp"
 #include "daemon/features.hpp"
 #include "features/standby/daemon/leader.hpp"
 #include "features/standby/daemon/wire.hpp"
@@ -31,7 +28,6 @@
 namespace skep::standby {
 namespace {
 
-namespace asio = boost::asio;
 using api::Answer, api::Context, api::Exchange, api::Fresh, api::Request, api::Response, api::Role;
 
 constexpr int kPromotionTriesMax = 5;
@@ -165,29 +161,6 @@ Answer promote(Context& context, const Request& request, Exchange&) {
   }
 }
 
-asio::awaitable<bool> ignore_size(agent::VolumeSize) {
-  co_return true;
-}
-asio::awaitable<bool> log_conversion_warning(std::string text) {
-  base::log_warning("standby", "converting a volume: " + text);
-  co_return true;
-}
-
-Answer convert(Context& context, const Request& request, Exchange& exchange) {
-  agent::VolumeCopy copy;
-  copy.action = request.query_flag("check") ? agent::VolumeCopy::Action::check
-                                            : agent::VolumeCopy::Action::restore;
-  copy.volume.name = request.parameter("name");
-  SKEP_CO_TRY(context.volumes.find(copy.volume.name));
-  copy.while_wanted = [&exchange](asio::awaitable<Status> work) {
-    return api::while_connected(exchange, std::move(work));
-  };
-  copy.progress = &ignore_size;
-  copy.warning = &log_conversion_warning;
-  SKEP_CO_TRY(co_await context.copies.snapshots().convert(std::move(copy)));
-  co_return Response::empty(204);
-}
-
 void add_standby_metrics(api::Exposition& out, const store::View& view) {
   for (const Set& set : sets_in(view)) {
     if (set.latest().retired) continue;
@@ -211,7 +184,6 @@ const api::Routes kRoutes = {
     {"GET", "/skep/v1/standbys", &list_sets, api::kStackRead, Fresh::preferred},
     {"POST", "/skep/v1/standbys/{id}/move", &move, Role::admin, Fresh::required},
     {"POST", "/skep/v1/standbys/{id}/promote", &promote, Role::admin},
-    {"POST", "/skep/v1/volumes/{name}/convert", &convert, Role::admin},
     {"POST", "/skep/v1/standby-node/{action}", &serve_node, Role::admin},
 };
 

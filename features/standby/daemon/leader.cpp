@@ -5,9 +5,9 @@
 
 #include <boost/asio/experimental/awaitable_operators.hpp>
 
-#include "core/planner/volumes/leases.hpp"
+#include "core/data/operations.hpp"
 #include "daemon/api/handler/json_text.hpp"
-#include "daemon/api/remote/node_client.hpp"
+#include "daemon/api/remote/node_call.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/async/spawn.hpp"
 #include "daemon/base/async/within.hpp"
@@ -24,8 +24,6 @@ using model::NodeId, model::StandbyFailure;
 using std::chrono::milliseconds, std::chrono::minutes, std::chrono::seconds;
 using Attempt = asio::awaitable<StandbyFailure>;
 
-constexpr size_t kReplyFrameBytesMax = 1 << 20;
-constexpr size_t kStreamWindowBytes = 2 << 20;
 constexpr size_t kDriverNameBytesMax = 255;
 constexpr size_t kJobsMax = 16;  // besides switches; each has up to two tunnels
 constexpr milliseconds kLookPeriod{500}, kWatchPeriod{250}, kStopCheckPeriod{20};
@@ -46,39 +44,29 @@ class NodeCall {
   explicit NodeCall(NodeId node) : node_(node) {}
 
   Attempt open(api::Context& context, std::string action, nlohmann::json body) {
-    const api::Request asker = api::Request::routine();
-    const api::NodeRequest request{"POST", std::string(kNodePath) + action, api::json_text(body),
-                                   kStreamWindowBytes};
-    auto opened = co_await api::ask_node(context, asker, node_, request);
-    if (!opened) co_return unreached(opened.error());
-    reply_ = std::move(*opened);
-    const Status accepted = co_await reply_->check();
-    co_return accepted ? StandbyFailure() : unreached(accepted.error());
+    const Status opened =
+        co_await call_.open(context, node_, std::string(kNodePath) + action, api::json_text(body));
+    co_return opened ? StandbyFailure() : unreached(opened.error());
   }
 
-  // Reads up to the node's outcome, and passes the stream before it on to `sink`.
-  Attempt finish(drivers::Sink sink = nullptr) {
-    constexpr size_t kHeadBytes = 8;
-    for (std::string input;;) {
-      size_t size = 0;
-      for (size_t at = 4; at < kHeadBytes && input.size() >= kHeadBytes; ++at)
-        size = size << 8 | static_cast<uint8_t>(input[at]);
-      if (size > kReplyFrameBytesMax) co_return failure_at(node_, "its answer is malformed");
-      if (input.size() < kHeadBytes + size) {
-        const auto more = co_await reply_->read();
-        if (!more || !*more) co_return failure_at(node_, "the connection to that node was lost");
-        input += **more;
-        continue;
-      }
-      std::string payload = input.substr(kHeadBytes, size);
-      if (input[0] != 1 || !sink) co_return conclude(payload);
-      input.erase(0, kHeadBytes + size);
-      const bool is_taken = co_await sink(std::move(payload));
-      if (!is_taken) co_return StandbyFailure();  // the receiver says why
-    }
+  Attempt finish() {
+    const Result<std::string> text = co_await call_.finish();
+    co_return text ? conclude(*text) : failure_at(node_, text.error().message);
   }
 
-  api::NodeReply& reply() { return *reply_; }
+  // Passes the node's stream on to `receiver`, and returns the first failure of either.
+  Attempt relay_to(NodeCall& receiver, std::function<void()> on_piece) {
+    StandbyFailure failure;
+    const auto has_sent = [&](const Result<std::string>& text) {
+      failure = text ? conclude(*text) : failure_at(node_, text.error().message);
+      return !failure;
+    };
+    const api::NodeCall::Relay relay{.has_sent = has_sent, .on_piece = std::move(on_piece)};
+    const std::optional<Result<std::string>> text = co_await call_.relay_to(receiver.call_, relay);
+    if (!text) co_return failure;
+    co_return *text ? receiver.conclude(**text) : failure_at(receiver.node_, text->error().message);
+  }
+
   Outcome outcome;
 
  private:
@@ -96,7 +84,7 @@ class NodeCall {
   }
 
   const NodeId node_;
-  std::unique_ptr<api::NodeReply> reply_;
+  api::NodeCall call_;
 };
 
 asio::awaitable<void> renew_lease(api::Context& context, manager::LeaseVolumes renewal) {
@@ -145,30 +133,12 @@ class Runner {
     co_return failure;
   }
 
-  asio::awaitable<bool> pass_on(NodeCall& receiver, std::string piece) {
-    const Status written = co_await receiver.reply().write(std::move(piece));
-    progress_at_ = base::mono_time();
-    co_return written.has_value();
-  }
-
-  // Returns only if the sender has failed. Otherwise it waits to be cancelled by the receiver's outcome.
-  Attempt pump(NodeCall& sender, NodeCall& receiver) {
-    const drivers::Sink sink = [&](std::string piece) {
-      return pass_on(receiver, std::move(piece));
-    };
-    const StandbyFailure failure = co_await sender.finish(sink);
-    if (!failure) receiver.reply().end_input();
-    while (!failure) co_await async::sleep_for(kStallMax);
-    co_return failure;
-  }
-
   Attempt transfer(const Action& action) {
     NodeCall sender(action.node), receiver(job_.begin.node);
     StandbyFailure failure = co_await receiver.open(context_, "receive", action.transfer);
     if (!failure) failure = co_await sender.open(context_, "send", action.transfer);
     if (failure) co_return failure;
-    const auto first = co_await (pump(sender, receiver) || receiver.finish());
-    failure = first.index() == 0 ? std::get<0>(first) : std::get<1>(first);
+    failure = co_await sender.relay_to(receiver, [this] { progress_at_ = base::mono_time(); });
     if (failure) failure.kind = StandbyFailure::Kind::other;
     co_return failure;
   }
@@ -179,10 +149,10 @@ class Runner {
       const store::View* view = context_.control.store();
       const store::Row<model::Standby> row = own_row();
       if (!row || row->epoch != job_.begin.epoch) continue;  // watch() ends that
-      const store::Row<model::VolumeLease> lease = view->get(row->lease);
+      const store::Row<model::Operation> lease = view->get(row->lease);
       if (!lease || !is_up(*view, action.node) || base::mono_time() > deadline)
         co_return failure_at(action.node, "its tasks weren't seen to stop");
-      if (planner::lease_wait_reason(*view, *lease).empty()) co_return StandbyFailure();
+      if (data::wait_reason(*view, *lease).empty()) co_return StandbyFailure();
       progress_at_ = base::mono_time();
     }
   }

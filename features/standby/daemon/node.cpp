@@ -6,9 +6,9 @@
 #include "daemon/agent/images/task_images.hpp"
 #include "daemon/agent/volumes/volume_snapshots.hpp"
 #include "daemon/api/handler/json_text.hpp"
+#include "daemon/api/remote/node_call.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/async/spawn.hpp"
-#include "daemon/base/async/within.hpp"
 #include "daemon/base/log.hpp"
 #include "features/standby/daemon/wire.hpp"
 
@@ -21,7 +21,6 @@ using Done = asio::awaitable<Status>;
 // A container releases its volumes a moment after its task is reported as stopped.
 constexpr std::chrono::seconds kUnmountWait{10};
 constexpr std::chrono::milliseconds kUnmountCheckPeriod{20};
-constexpr std::chrono::seconds kHangUpWait{10};
 
 asio::awaitable<Result<std::vector<Found>>> look(api::Context& context, const Order& order) {
   std::vector<Found> all;
@@ -35,8 +34,11 @@ asio::awaitable<Result<std::vector<Found>>> look(api::Context& context, const Or
     SKEP_CO_TRY_ASSIGN(const agent::Volume volume, context.volumes.find(wanted.name));
     found = {true, facts.can_send, facts.is_mounted, volume.mark, facts.snapshots,
              "",   false,          seen.has_value()};
-    if (wanted.replaces_upload && volume.mark.standby.empty() &&
-        volume.labels.contains(model::kStackFolderLabel)) {
+    const bool is_replaceable = wanted.replaces_upload && volume.mark.standby.empty();
+    if (is_replaceable && volume.data.state == data::Mark::State::spare) {
+      found.is_upload = true;
+      found.is_mounted = false;  // only stopped containers can refer to a spare
+    } else if (is_replaceable && volume.labels.contains(model::kStackFolderLabel)) {
       SKEP_CO_TRY_ASSIGN(found.is_upload,
                          co_await context.copies.snapshots().is_unwritten(wanted.name));
     }
@@ -163,14 +165,6 @@ Done pull(api::Context& context, const std::string& body) {
   co_return Status();
 }
 
-// Closing a connection with unread input could lose the outcome.
-asio::awaitable<bool> await_hang_up(api::Exchange& exchange) {
-  while (true) {
-    const std::optional<std::string> piece = co_await exchange.read_raw();
-    if (!piece) co_return true;
-  }
-}
-
 }  // namespace
 
 api::Answer serve_node(api::Context& context, const api::Request& request,
@@ -191,9 +185,7 @@ api::Answer serve_node(api::Context& context, const api::Request& request,
   if (done) outcome.kind = model::StandbyFailure::Kind::none;
   if (!done) outcome.text = done.error().message;
   const nlohmann::json json = outcome;
-  co_await async::within(kHangUpWait,
-                         exchange.write_raw(api::framed(/*is_stderr=*/true, api::json_text(json))));
-  co_await async::within(kHangUpWait, await_hang_up(exchange));
+  co_await api::send_outcome(exchange, api::json_text(json));
   co_return api::Response::sent();
 }
 

@@ -5,8 +5,7 @@
 //   POST /skep/v1/standby-node/receive   takes a Transfer, and then the stream as raw input
 //   POST /skep/v1/standby-node/pull      takes an ImageWish
 //
-// All hijack the connection, because they may take long. A node answers in frames like a container's
-// output: stdout has the stream that it sends, and one frame of stderr has its Outcome.
+// All are calls as in daemon/api/remote/node_call.hpp, and end with an Outcome.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

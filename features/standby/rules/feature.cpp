@@ -4,10 +4,10 @@
 
 #include <fmt/core.h>
 
+#include "core/data/where.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/project_folders.hpp"
 #include "core/scheduler/groups.hpp"
-#include "core/store/volume_records.hpp"
 #include "core/store/volumes.hpp"
 #include "features/standby/rules/requests.hpp"
 #include "features/standby/rules/rows.hpp"
@@ -63,9 +63,9 @@ void keep_label(std::span<const model::ServiceSpec> present,
 bool moves_data_of(const store::View& view, const model::Task& task) {
   const auto rows = view.tagged<model::Standby>(store::mounted_by_tag(task.service_name));
   if (rows.empty()) return false;
-  const std::vector<std::string> own = store::slot_volumes(view, task);
+  const std::vector<std::string> own = data::slot_volumes(view, task);
   for (const auto& row : rows) {
-    if (row->node != task.node || row->retired ||
+    if (row->node != task.node || row->retired || !service_of(view, *row, task.service_name) ||
         (!own.empty() && std::ranges::count(own, row->name) == 0))
       continue;
     const Set set = set_of(view, row);
@@ -79,6 +79,12 @@ bool moves_data_of(const store::View& view, const model::Task& task) {
   return false;
 }
 
+std::string way_to_data(const store::View& view, const model::Data& data) {
+  const store::Row<model::Standby> row = standby_of(view, data.node, data.name);
+  const bool has_copy = row && std::ranges::any_of(row->copies, &model::StandbyCopy::snapshot);
+  return has_copy ? "it has a standby copy: see skep standby ls" : "";
+}
+
 // Whether the service runs, and yet nothing of it has a standby, or gets one with its first write.
 bool lacks_volumes(const store::View& view, const model::Service& service) {
   if (std::ranges::any_of(view.spec_of(service)->task.container.mounts, &model::is_observed))
@@ -88,7 +94,9 @@ bool lacks_volumes(const store::View& view, const model::Service& service) {
     runs |= task->status.state == model::TaskState::running;
   });
   const auto rows = view.tagged<model::Standby>(store::mounted_by_tag(service.name));
-  return runs && std::ranges::all_of(rows, &model::Standby::retired);
+  return runs && std::ranges::all_of(rows, [&](const store::Row<model::Standby>& row) {
+           return row->retired || !service_of(view, *row, service.name);
+         });
 }
 
 // Empty if no service has the label.
@@ -133,6 +141,7 @@ constinit const model::FeatureRules kRules = {
     .warn = &warn,
     .make_module = &make_rows,
     .moves_data_of = &moves_data_of,
+    .way_to_data = &way_to_data,
     .apply = &apply_request,
     .assess = &assess,
 };

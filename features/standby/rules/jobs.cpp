@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/data/where.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/store/volumes.hpp"
 
@@ -44,8 +45,8 @@ Action order_for(const store::View& view, const Set& set, const model::StandbyCh
         volume.needs = copy.snapshot;
       }
     }
-    const store::Row<model::VolumeRecord> there = view.get(model::record_id(job.node, row->name));
-    volume.replaces_upload = kind == Order::Kind::prepare && there && there->unwritten;
+    const store::Row<model::Data> there = data::at(view, job.node, row->name);
+    volume.replaces_upload = kind == Order::Kind::prepare && (!there || there->unwritten);
     action.order.volumes.push_back(std::move(volume));
   }
   return action;
@@ -122,13 +123,15 @@ Result<NodeId> best_node(const store::View& view, const Set& set,
               (ranks.size() > 1 ? "no other node suits it; " : "") + first->message);
 }
 
-// Whether a backup, a restore or a conversion has one of the volumes to itself.
+// Whether a backup, a restore, a move or a conversion has one of the volumes to itself.
 bool is_leased(const store::View& view, const Set& set) {
   const std::vector<std::string> names = set.names();
-  return nullptr != view.first<model::VolumeLease>([&](const model::VolumeLease& lease) {
+  return nullptr != view.first<model::Operation>([&](const model::Operation& lease) {
     return lease.id != set.latest().lease &&
-           (lease.lasting || ((lease.node == set.latest().node || set.copy_on(lease.node)) &&
-                              lease.excludes_tasks())) &&
+           (lease.lasting ||
+            ((lease.node == set.latest().node || set.copy_on(lease.node)) &&
+             (lease.excludes_tasks() ||
+              (lease.kind != model::Operation::Kind::hold && !lease.has_ended())))) &&
            std::ranges::find_first_of(lease.volumes, names) != lease.volumes.end();
   });
 }
@@ -245,6 +248,7 @@ Result<Job> promotion(const store::View& view, const Set& set, WallTime now) {
                     " has no copy yet; to promote the others, remove its mount from the service");
   if (!copy)
     return fail(ErrorKind::conflict, row.set + " has no whole standby copy; restore a backup");
+  SKEP_TRY(check_upgraded(view));
   SKEP_TRY(check_takeover(view, set, copy->node));
   return make_job(view, set, JobKind::promote, copy->node, now);
 }

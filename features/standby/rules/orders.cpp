@@ -37,6 +37,9 @@ struct Subject {
     return all;
   }
   bool is_marked() const { return found.mark.standby == wanted.standby; }
+  bool is_sealed() const {
+    return found.mark.role == Role::sealed || found.mark.role == Role::leaving;
+  }
   bool is_ours() const { return is_marked() || (found.mark.standby.empty() && !epochs().empty()); }
   // Whether nothing of what has its name needs to be kept.
   bool starts_anew() const { return found.exists && (!found.has_files || found.is_upload); }
@@ -103,11 +106,10 @@ struct Subject {
                              (wanted.name.size() > kNameBytesMax ? wanted.standby.substr(17) : "") +
                              ".spare-" + model::replace_all(time, ":", "");
     // The rows forget a node that leaves, and with it the switch that has sealed its volume.
-    const bool is_forgotten = found.mark.role == Role::sealed && order.kind == Kind::prepare &&
-                              wanted.needs == 0 &&
+    const bool is_forgotten = is_sealed() && order.kind == Kind::prepare && wanted.needs == 0 &&
                               std::ranges::count(wanted.keeps, found.mark.epoch) == 0;
     const bool is_kept = !is_marked() || is_forgotten || found.mark.epoch < wanted.keep_before;
-    if (found.mark.role == Role::live || (found.mark.role == Role::sealed && is_kept)) {
+    if (found.mark.role == Role::live || (is_sealed() && is_kept)) {
       const std::string present =
           std::string(kSnapshotPrefix) + "spare-" + std::to_string(order.epoch);
       steps.push_back({Step::Kind::take, wanted.name, present});
@@ -174,13 +176,15 @@ tl::expected<std::vector<Step>, model::StandbyFailure> steps_for(const Order& or
         model::StandbyFailure{Fault::lacks_base, {}, "the copy lacks its snapshot"});
   for (const Subject& one : all) {
     const std::string& name = one.wanted.name;
+    if (order.kind == Kind::verify && one.found.mark.role == Role::leaving)
+      one.mark(Role::live, steps);  // its switch has failed
     if (only_reads(order.kind) || (!one.is_ours() && order.kind == Kind::drop)) continue;
     if (one.starts_anew()) steps.push_back({Step::Kind::discard, name});
     if (one.starts_anew() && order.kind == Kind::drop) continue;
     if (order.kind >= Kind::prepare && one.found.exists && !one.starts_anew())
       one.set_aside(now, steps);
     one.mark(order.kind >= Kind::prepare ? Role::copy
-             : order.kind == Kind::seal  ? Role::sealed
+             : order.kind == Kind::seal  ? Role::leaving
                                          : Role::live,
              steps);
     if (order.kind == Kind::drop) {

@@ -37,8 +37,8 @@ struct Order {
     uint64_t keep_before = 0;            // see model::StandbyCopy
     model::VolumeDriverConfig driver{};  // with `labels`, for a copy that is missing
     model::Labels labels{};
-    bool replaces_upload =
-        false;  // the managers know the node's volume as a project's folder without data
+    // The managers know of no data under that name there, so an upload or a spare may make way.
+    bool replaces_upload = false;
   };
   Kind kind = Kind::check;
   uint64_t epoch = 0;

@@ -6,13 +6,15 @@
 #include <algorithm>
 
 #include "core/base/printable.hpp"
+#include "core/data/changes.hpp"
+#include "core/data/moves.hpp"
+#include "core/data/operations.hpp"
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/volume.pb.h"
-#include "core/planner/volumes/leases.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/mounts.hpp"
-#include "core/store/volume_records.hpp"
 #include "features/standby/feature.hpp"
+#include "features/standby/rules/rows.hpp"
 
 namespace skep::standby {
 namespace {
@@ -43,10 +45,10 @@ struct Write {
     for (const auto& stored : set.rows) {
       Standby row = *draft.get(stored->id);
       apply(row);
-      draft.put(std::move(row));
+      save(draft, std::move(row));
     }
   }
-  model::VolumeLease lease() const {
+  model::Operation lease() const {
     return {.volumes = set.names(),
             .node = set.latest().node,
             .purpose = "a switch to " + other->shown_name(),
@@ -74,10 +76,10 @@ struct Write {
     if (std::ranges::any_of(set.rows, [&](const auto& row) { return row->epoch >= change.epoch; }))
       return fail(ErrorKind::invalid, "a job needs a new epoch");
     for (const auto& row : set.rows) draft.erase(row->lease);
-    model::VolumeLeaseId stop;
+    model::OperationId stop;
     if (change.job == JobKind::switch_over) {
       SKEP_TRY(check_move(draft, set, change.node));
-      SKEP_TRY_ASSIGN(stop, planner::lease_volumes(draft, lease(), ids, now));
+      SKEP_TRY_ASSIGN(stop, data::take_hold(draft, lease(), ids, now));
     }
     edit([&](Standby& row) {
       row.epoch = change.epoch;
@@ -124,19 +126,17 @@ struct Write {
   // If the managers know of no driver but a plain one, the node says which it is. It can't name
   // options, and another driver's name goes only into the row, which is used for nothing but copies.
   void note_driver(Standby& row) const {
-    const store::Row<model::VolumeRecord> stored = draft.get(model::record_id(row.node, row.name));
+    const store::Row<model::Data> stored = data::at(draft, row.node, row.name);
     if (row.driver || !stored) return;
-    model::VolumeRecord record = *stored;
     const std::string& found =
         std::ranges::find(change.rows, row.id, &StandbyChange::Row::id)->driver;
-    if (!record.driver || model::is_plain_volume(*record.driver)) {
+    if (!stored->driver || model::is_plain_volume(*stored->driver)) {
       row.driver = {found.empty() ? std::string(model::kSnapshotVolumeDriver) : found};
-      if (found.empty()) record.driver = row.driver;
+      if (found.empty()) data::set_driver(draft, stored->id, *row.driver);
     } else {
-      row.driver = record.driver;
+      row.driver = stored->driver;
       row.driver->options.erase("from");
     }
-    draft.put(std::move(record));
   }
 
   void note_copy(Standby& row) const {
@@ -176,31 +176,35 @@ struct Write {
   // Erases the claims on folders that have no copy, so the new node fills each from its upload.
   // Their records stay, so `skep status` can name the files that are left on the old node.
   void release_stranded_folders() const {
-    for (const auto& record : store::records_on(draft, set.latest().node)) {
+    for (const auto& record : data::on(draft, set.latest().node)) {
       if (!is_stranded_folder(draft, *record)) continue;
-      for (const auto& claim : draft.tagged<model::VolumeClaim>(store::claim_tag(record->name))) {
-        if (claim->node == record->node &&
-            std::ranges::count(set.latest().services, claim->service) > 0)
-          draft.erase(claim->id);
+      for (const data::ClaimRow& claim : data::claims_on(draft, record->id)) {
+        if (std::ranges::count(set.latest().services, claim->service) > 0)
+          data::release(draft, claim->id);
       }
     }
   }
 
   Status hand_over() const {
+    SKEP_TRY(check_upgraded(draft));
+    if (std::ranges::any_of(set.rows, [&](const auto& row) { return !draft.get(row->data); }))
+      return fail(ErrorKind::conflict, "the standby has changed meanwhile; try again");
     if (change.job == JobKind::promote) {
       if (!may_be_promoted(draft, set))
         return fail(ErrorKind::conflict,
                     set.latest().hostname + " is back, so nothing was promoted");
       SKEP_TRY(check_takeover(draft, set, change.node));
-      planner::displace_users(draft, lease(), ids, now);
+      if (is_up(draft, set.latest().node)) SKEP_TRY(data::check_no_one_off(draft, lease()));
+      data::stop_users(draft, lease(), ids, now);
       release_stranded_folders();
     } else {
-      const store::Row<model::VolumeLease> stop = draft.get(set.latest().lease);
-      if (!stop || !planner::lease_wait_reason(draft, *stop).empty())
+      const store::Row<model::Operation> stop = draft.get(set.latest().lease);
+      if (!stop || !data::wait_reason(draft, *stop).empty())
         return fail(ErrorKind::conflict, "its tasks may have run again meanwhile");
       SKEP_TRY(check_move(draft, set, change.node));
     }
-    planner::hand_over_volumes(draft, lease(), *other);
+    for (const auto& row : set.rows)
+      data::hand_over(draft, row->data, *other, data::Left::unlisted, now);
     return {};
   }
 

@@ -5,16 +5,21 @@
 
 #include <algorithm>
 
+#include "core/data/changes.hpp"
 #include "core/orchestrator/restart.hpp"
 #include "core/scheduler/groups.hpp"
-#include "core/store/volume_records.hpp"
 #include "core/store/volumes.hpp"
 #include "features/standby/rules/sets.hpp"
 
 namespace skep::standby {
 namespace {
 
-using model::Standby, model::StandbyCopy, model::VolumeRecord;
+using model::Standby, model::StandbyCopy, model::Data;
+
+// It has ended before its service's data can move, so it has no say about where that may go.
+bool is_one_off(const model::ServiceSpec& spec) {
+  return spec.labels.contains(std::string(model::kAttendedLabel));
+}
 
 // The volumes of one node that belong together: they share a replica or a placement group.
 struct Members {
@@ -23,30 +28,30 @@ struct Members {
     for (std::set<std::string> seen; !queue.empty();) {
       const std::string name = std::move(queue.back());
       queue.pop_back();
-      const store::Row<VolumeRecord> record = view.get(model::record_id(node, name));
+      const store::Row<Data> record = data::at(view, node, name);
       if (!seen.insert(name).second || model::names_a_bind(name) || !record || record->shared ||
-          record->unwritten || record->state == VolumeRecord::State::expected ||
+          record->unwritten || record->state == Data::State::expected ||
           is_stranded_folder(view, *record))
         continue;
-      for (const auto& claim : view.tagged<model::VolumeClaim>(store::claim_tag(name))) {
+      for (const data::ClaimRow& claim : data::claims_on(view, record->id)) {
         ++reads;
-        if (claim->node == node && claim->volume == name) add_user(view, *claim, queue);
+        add_user(view, *claim, node, queue);
       }
     }
   }
 
-  void add_user(const store::View& view, const model::VolumeClaim& claim,
+  void add_user(const store::View& view, const model::VolumeClaim& claim, model::NodeId node,
                 std::vector<std::string>& queue) {
     const store::Row<model::Service> service = view.service_by_name(claim.service);
-    if (!service) return;
+    if (!service || is_one_off(*view.spec_of(*service))) return;
     const auto mounted =
-        store::slot_volumes(view, orchestrator::make_task(*service, claim.slot, {}, {}));
+        data::slot_volumes(view, orchestrator::make_task(*service, claim.slot, {}, {}));
     if (std::ranges::count(mounted, claim.volume) == 0) return;
     volumes.insert(claim.volume);
     queue.insert(queue.end(), mounted.begin(), mounted.end());
     const store::Row<model::ServiceSpec> spec = view.spec_of(*service);
     add_service(*spec, claim.slot);
-    if (!std::exchange(has_group, true)) add_group(view, *spec, claim.node, queue);
+    if (!std::exchange(has_group, true)) add_group(view, *spec, node, queue);
   }
 
   void add_group(const store::View& view, const model::ServiceSpec& spec, model::NodeId node,
@@ -54,8 +59,9 @@ struct Members {
     const scheduler::PlacementGroup group = scheduler::group_of(view, spec);
     has_group = !group.members.empty();
     for (const auto& [name, member] : group.members) {
+      if (is_one_off(*member.spec)) continue;
       add_service(*member.spec, 1);
-      for (const auto& record : view.tagged<VolumeRecord>(store::mounted_by_tag(name))) {
+      for (const auto& record : view.tagged<Data>(store::mounted_by_tag(name))) {
         if (record->node == node) queue.push_back(record->name);
       }
     }
@@ -83,14 +89,18 @@ void interrupt(store::Draft& draft, Standby& row) {
   draft.erase(std::exchange(row.lease, {}));
 }
 
-void keep_rows(store::Draft& draft, const VolumeRecord& at, const Members& members,
-               model::IdSource& ids) {
+void retire(store::Draft& draft, Standby row);
+
+void keep_rows(store::Draft& draft, const Data& at, const Members& members, model::IdSource& ids) {
   const auto& [service, slot] = *members.labelled.begin();
   const std::string set = service + "." + std::to_string(slot);
   std::vector<std::string> services = {service};
   std::ranges::remove_copy(members.services, std::back_inserter(services), service);
   for (const std::string& name : members.volumes) {
-    const store::Row<Standby> stored = store::standby_of(draft, at.node, name);
+    const model::DataId id = data::at(draft, at.node, name)->id;
+    store::Row<Standby> stored = standby_of(draft, at.node, name);
+    if (stored && stored->data && stored->data != id)
+      retire(draft, *std::exchange(stored, nullptr));
     Standby row = stored ? *stored
                          : Standby{.id = {ids.next()},
                                    .name = name,
@@ -99,29 +109,32 @@ void keep_rows(store::Draft& draft, const VolumeRecord& at, const Members& membe
                                    .set = set};
     if (std::exchange(row.set, set) != set) interrupt(draft, row);
     row.services = services;
+    row.service_ids.clear();
+    for (const std::string& one : services)
+      row.service_ids.push_back(draft.service_by_name(one)->id);
     row.period = members.period;
-    draft.put(std::move(row));
+    row.data = id;
+    save(draft, std::move(row));
   }
 }
 
 // Whether a row that no label asks for must stay all the same.
 bool stays(const store::View& view, const Standby& row, const Members& members) {
-  if (!view.get(model::record_id(row.node, row.name))) return false;
+  const data::DataRow own = data::at(view, row.node, row.name);
+  if (!own || own->id != row.data) return false;
   // While its node is down, a rollback of the label must not end the chance to promote.
   if (members.volumes.contains(row.name)) return store::is_silent(view, row.node);
-  const auto claims = view.tagged<model::VolumeClaim>(store::claim_tag(row.name));
-  return std::ranges::any_of(claims, [&](const auto& claim) {
-    return claim->node == row.node && claim->service == row.services.front() &&
-           !view.service_by_name(claim->service);
-  });
+  return !owner_of(view, row) &&
+         std::ranges::count(data::claims_on(view, own->id), row.services.front(),
+                            &model::VolumeClaim::service) > 0;
 }
 
 void retire(store::Draft& draft, Standby row) {
   interrupt(draft, row);
   // Removing a service and then its volume deletes the copies too. Otherwise the copies become spares,
   // unless the job `release` finds that the live volume is still there.
-  if (!draft.get(model::record_id(row.node, row.name)) &&
-      !draft.service_by_name(row.services.front()) && !store::is_silent(draft, row.node) &&
+  if (!data::at(draft, row.node, row.name) && !owner_of(draft, row) &&
+      !store::is_silent(draft, row.node) &&
       row.failure.kind != model::StandbyFailure::Kind::replaced)
     row.driver.reset();
   for (StandbyCopy& copy : row.copies) {
@@ -130,7 +143,7 @@ void retire(store::Draft& draft, Standby row) {
   }
   row.retired = true;
   row.failures = 0;
-  draft.put(std::move(row));
+  save(draft, std::move(row));
 }
 
 // Follows the nodes: their names, and that they are down or gone.
@@ -143,7 +156,7 @@ void tidy(store::Draft& draft, Standby row) {
   const bool has_node = follow(row.node, row.hostname);
   for (StandbyCopy& copy : std::exchange(row.copies, {})) {
     // A restore can fill a copy that is sealed. From then on that is other data.
-    const store::Row<VolumeRecord> other = draft.get(model::record_id(copy.node, row.name));
+    const store::Row<Data> other = data::at(draft, copy.node, row.name);
     if (other && other->filled) {
       interrupt(draft, row);
     } else if (follow(copy.node, copy.hostname)) {
@@ -151,8 +164,29 @@ void tidy(store::Draft& draft, Standby row) {
     }
   }
   if (store::is_silent(draft, row.move_to) || store::is_silent(draft, row.node)) row.move_to = {};
-  if (row.retired && row.copies.empty() && (!row.driver || !has_node)) return draft.erase(row.id);
-  draft.put(std::move(row));
+  save(draft, row);
+  if (row.retired && row.copies.empty() && (!row.driver || !has_node)) draft.erase(row.id);
+}
+
+// A row of skep 1.0 knows its data only by name and node.
+void find_data(store::Draft& draft, Standby row, model::IdSource& ids) {
+  if (row.copies.empty() && !data::at(draft, row.node, row.name)) return;
+  row.data = data::row_for(draft, {row.node, row.hostname}, row.name, ids, row.meta.created_at);
+  save(draft, std::move(row));
+}
+
+// Has the check that failed for want of this conversion repeated at once.
+void end_backoff(store::Draft& draft, const model::Operation& conversion) {
+  for (const std::string& name : conversion.volumes) {
+    const store::Row<Standby> stored = standby_of(draft, conversion.node, name);
+    if (!stored || !conversion.failure.empty()) continue;
+    for (const store::Row<Standby>& one : set_of(draft, stored).rows) {
+      Standby row = *one;
+      row.failure = {};
+      row.failures = 0;
+      save(draft, std::move(row));
+    }
+  }
 }
 
 class Rows final : public planner::Module {
@@ -168,25 +202,34 @@ class Rows final : public planner::Module {
   void on_claim(const store::View&, const planner::Change<model::VolumeClaim>&) override {
     all_due_ = true;
   }
-  void on_record(const store::View&, const planner::Change<VolumeRecord>&) override {
-    all_due_ = true;
-  }
+  void on_data(const store::View&, const planner::Change<Data>&) override { all_due_ = true; }
   void on_node(const store::View&, const planner::Change<model::Node>& change) override {
     const auto facts = [](const model::Node& node) {
       return std::tuple(node.status.state, node.has_left(), node.description.hostname);
     };
     all_due_ |= !change.before || !change.after || facts(*change.before) != facts(*change.after);
   }
-  void on_standby(const store::View&, const planner::Change<Standby>& change) override {
-    if (change.after && change.after->retired)
-      due_.insert({change.after->node, change.after->name});
+  void on_operation(const store::View&, const planner::Change<model::Operation>& change) override {
+    if (change.after && change.after->kind == model::Operation::Kind::convert &&
+        change.after->has_ended())
+      converted_.push_back(change.after);
+  }
+  void on_row(const store::View&, const store::RowChange& any) override {
+    const auto* change = std::get_if<planner::Change<Standby>>(&any);
+    if (change && change->after && change->after->retired)
+      due_.insert({change->after->node, change->after->name});
   }
 
   void decide(store::Draft& draft, model::WallTime, planner::Batch& batch) override {
+    if (!data::is_migrated(draft)) return;
+    for (const auto& conversion : std::exchange(converted_, {})) end_backoff(draft, *conversion);
     if (std::exchange(all_due_, false)) {
-      draft.each<Standby>([&](const store::Row<Standby>& row) {
+      std::vector<store::Row<Standby>> rows;
+      draft.each<Standby>([&](const store::Row<Standby>& row) { rows.push_back(row); });
+      for (const store::Row<Standby>& row : rows) {
+        if (!row->data) find_data(draft, *row, ids_);
         due_.insert({row->node, row->name});
-      });
+      }
       for (const auto& service : draft.tagged<model::Service>(store::label_tag(kStandbyLabel)))
         add_volumes_of(draft, *service);
     }
@@ -202,7 +245,7 @@ class Rows final : public planner::Module {
     const store::Row<model::ServiceSpec> spec = view.spec_of(service);
     for (const auto& member : scheduler::group_of(view, *spec).members) names.insert(member.first);
     for (const std::string& name : names) {
-      for (const auto& record : view.tagged<VolumeRecord>(store::mounted_by_tag(name)))
+      for (const auto& record : view.tagged<Data>(store::mounted_by_tag(name)))
         due_.insert({record->node, record->name});
     }
   }
@@ -211,8 +254,8 @@ class Rows final : public planner::Module {
   size_t check(store::Draft& draft, model::NodeId node, const std::string& name) {
     const Members members(draft, node, name);
     if (members.volumes.contains(name) && !members.labelled.empty()) {
-      keep_rows(draft, *draft.get(model::record_id(node, name)), members, ids_);
-    } else if (const auto row = store::standby_of(draft, node, name);
+      keep_rows(draft, *data::at(draft, node, name), members, ids_);
+    } else if (const auto row = standby_of(draft, node, name);
                row && !stays(draft, *row, members)) {
       retire(draft, *row);
     }
@@ -224,10 +267,35 @@ class Rows final : public planner::Module {
 
   model::IdSource& ids_;
   bool all_due_ = true;
+  std::vector<store::Row<model::Operation>> converted_;
   planner::DueSet<std::pair<model::NodeId, std::string>> due_;
 };
 
 }  // namespace
+
+void save(store::Draft& draft, Standby row) {
+  const model::DataId id = row.data;
+  draft.put(std::move(row));
+  const data::DataRow own = draft.get(id);
+  if (!own) return;
+  std::set<model::NodeId> listed;
+  for (const store::Row<Standby>& one : draft.tagged<Standby>(store::claim_tag(id))) {
+    for (const StandbyCopy& copy : one->copies) {
+      const data::DataRow there = data::at(draft, copy.node, own->name);
+      if (there && (there->id == id || (there->state != Data::State::lost && !there->unwritten)))
+        continue;  // the copy has become a volume
+      if (data::copy_on(*own, copy.node) == nullptr &&
+          data::copies_in_the_way(draft, own->name).contains(copy.node))
+        continue;  // the node takes none until that of other data is gone
+      listed.insert(copy.node);
+      data::set_copy(draft, id, {copy.node, copy.hostname, model::DataCopy::State::standby});
+    }
+  }
+  for (const model::DataCopy& copy : own->copies) {
+    if (copy.state == model::DataCopy::State::standby && !listed.contains(copy.node))
+      data::drop_copy(draft, id, copy.node);
+  }
+}
 
 std::unique_ptr<planner::Module> make_rows(model::IdSource& ids) {
   return std::make_unique<Rows>(ids);

@@ -10,6 +10,9 @@
 
 namespace skep::standby {
 
+// Stores the row, and lists its copies with its data, where the rest of skep sees them.
+void save(store::Draft& draft, model::Standby row);
+
 // `ids` must outlive the module.
 std::unique_ptr<planner::Module> make_rows(model::IdSource& ids);
 

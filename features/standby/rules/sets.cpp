@@ -5,11 +5,13 @@
 #include <algorithm>
 
 #include "core/base/units.hpp"
+#include "core/data/moves.hpp"
+#include "core/data/owners.hpp"
+#include "core/data/where.hpp"
 #include "core/orchestrator/restart.hpp"
-#include "core/planner/volumes/leases.hpp"
+#include "core/requests/feature_level.hpp"
 #include "core/rules/project_folders.hpp"
 #include "core/scheduler/volume_nodes.hpp"
-#include "core/store/volume_records.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::standby {
@@ -23,8 +25,8 @@ Status check_runs(const store::View& view, const Set& set, const store::Row<mode
     return fail(ErrorKind::conflict, node->shown_name() + " can't take it: " +
                                          scheduler::obstacle_at(node, "it isn't ready"));
   for (const std::string& name : set.latest().services) {
-    if (const auto service = view.service_by_name(name))
-      SKEP_TRY(planner::check_can_run(view, *service, node));
+    if (const auto service = service_of(view, set.latest(), name))
+      SKEP_TRY(data::check_can_run(view, *service, node));
   }
   return {};
 }
@@ -87,11 +89,34 @@ std::optional<StandbyCopy> Set::standby() const {
   return newest;
 }
 
+store::Row<Standby> standby_of(const store::View& view, model::NodeId node,
+                               const std::string& name) {
+  for (const store::Row<Standby>& row : view.tagged<Standby>(store::name_tag(name))) {
+    if (row->name == name && row->node == node && !row->retired) return row;
+  }
+  return nullptr;
+}
+
+store::Row<model::Service> service_of(const store::View& view, const Standby& row,
+                                      const std::string& name) {
+  store::Row<model::Service> service = view.service_by_name(name);
+  if (!service || std::ranges::count(row.service_ids, service->id) > 0) return service;
+  if (const data::DataRow own = data::at(view, row.node, row.name)) {
+    const auto mount = std::ranges::find(own->mounts, name, &model::ServiceMount::service);
+    if (mount != own->mounts.end()) return data::service_of(view, *mount);
+  }
+  return row.service_ids.empty() ? service : nullptr;
+}
+
 Set set_of(const store::View& view, const store::Row<Standby>& row) {
   if (row->retired) return {{row}};
   Set set{view.tagged<Standby>(store::mounted_by_tag(row->services.front()))};
+  const auto owner = [](const Standby& one) {
+    return one.service_ids.empty() ? model::ServiceId() : one.service_ids.front();
+  };
   std::erase_if(set.rows, [&](const auto& other) {
-    return other->retired || other->node != row->node || other->set != row->set;
+    return other->retired || other->node != row->node || other->set != row->set ||
+           owner(*other) != owner(*row);
   });
   std::ranges::sort(set.rows, {}, &Standby::name);
   return set;
@@ -114,7 +139,7 @@ bool is_up(const store::View& view, model::NodeId node) {
 
 std::string bind_of(const store::View& view, const Set& set) {
   for (const std::string& name : set.latest().services) {
-    const store::Row<model::Service> service = view.service_by_name(name);
+    const store::Row<model::Service> service = service_of(view, set.latest(), name);
     const store::Row<model::ServiceSpec> spec = service ? view.spec_of(*service) : nullptr;
     if (!spec || model::volume_policy(*spec) == model::VolumePolicy::move) continue;
     const std::vector<std::string> paths = model::data_binds(spec->task, spec->labels);
@@ -123,15 +148,15 @@ std::string bind_of(const store::View& view, const Set& set) {
   return {};
 }
 
-bool is_stranded_folder(const store::View& view, const model::VolumeRecord& record) {
+bool is_stranded_folder(const store::View& view, const model::Data& record) {
   const auto is_folder = [&](const model::ServiceMount& mount) {
-    const store::Row<model::Service> service = view.service_by_name(mount.service);
-    const model::Mount* own = service ? store::mount_in(*view.spec_of(*service), mount) : nullptr;
+    const store::Row<model::Service> service = data::service_of(view, mount);
+    const model::Mount* own = service ? data::mount_in(*view.spec_of(*service), mount) : nullptr;
     return own && model::is_observed(*own);
   };
   if (!store::is_silent(view, record.node) || std::ranges::none_of(record.mounts, is_folder))
     return false;
-  const store::Row<Standby> row = store::standby_of(view, record.node, record.name);
+  const store::Row<Standby> row = standby_of(view, record.node, record.name);
   if (row && std::ranges::any_of(row->copies, &StandbyCopy::snapshot)) return false;
   // Without another volume that has a copy, its set must stay, to say that nothing can be promoted.
   return std::ranges::any_of(record.mounts, [&](const model::ServiceMount& mount) {
@@ -153,7 +178,7 @@ bool is_allowed(const store::View& view, const Set& set, model::NodeId id) {
   const store::Row<model::Node> node = view.node(id);
   if (!node || node->spec.availability != model::NodeAvailability::active) return false;
   return std::ranges::all_of(set.latest().services, [&](const std::string& name) {
-    const store::Row<model::Service> service = view.service_by_name(name);
+    const store::Row<model::Service> service = service_of(view, set.latest(), name);
     if (!service) return true;
     const store::Row<model::ServiceSpec> spec = view.spec_of(*service);
     return model::matches_all(
@@ -178,38 +203,51 @@ Status check_candidate(const store::View& view, const Set& set,
   };
   SKEP_TRY(check_runs(view, set, node));
   // Nothing says any more where its data may go.
-  if (!view.service_by_name(set.latest().services.front()) && !set.copy_on(node->id))
+  if (!owner_of(view, set.latest()) && !set.copy_on(node->id))
     return fail(ErrorKind::conflict,
                 "its service was removed; deploy that again, or remove its volume");
   for (const store::Row<Standby>& row : set.rows) {
-    const auto record = view.get(model::record_id(node->id, row->name));
+    const auto record = data::at(view, node->id, row->name);
     const auto own = std::ranges::find(row->copies, node->id, &StandbyCopy::node);
     // Another replica whose volume there is lost still looks for it under that name.
-    const store::Row<Standby> other = store::standby_of(view, node->id, row->name);
-    if ((record && record->state != model::VolumeRecord::State::gone && !record->unwritten) ||
+    const store::Row<Standby> other = standby_of(view, node->id, row->name);
+    if ((record && record->state != model::Data::State::lost && !record->unwritten) ||
         (other && other->id != row->id && record && !record->unwritten))
       return refuse("it has another volume " + row->name);
-    if (own == row->copies.end() ? store::nodes_with_copy(view, row->name).contains(node->id)
-                                 : own->obsolete)
+    const data::DataRow copied = data::with_copy_at(view, node->id, row->name);
+    const bool is_taken =
+        copied && (data::copy_on(*copied, node->id)->state != model::DataCopy::State::spare ||
+                   (copied->id != row->data && !copied->is_removed()));
+    if (own == row->copies.end() ? is_taken : own->obsolete)
       return refuse("it has another copy of a volume " + row->name);
   }
   return {};
 }
 
-Status check_move(const store::View& view, const Set& set, model::NodeId to) {
-  SKEP_TRY(check_takeover(view, set, to));
-  SKEP_TRY(check_candidate(view, set, view.node(to)));
+Status check_upgraded(const store::View& view) {
+  return requests::needs_level(view, model::FeatureLevel::data_ids, "a switch or a promotion");
+}
+
+Status check_restored(const store::View& view, const Set& set) {
   const std::vector<std::string> own = set.names();
-  const auto is_restoring = [&](const model::VolumeLease& lease) {
+  const auto is_restoring = [&](const model::Operation& lease) {
     return lease.lasting && std::ranges::find_first_of(lease.volumes, own) != lease.volumes.end();
   };
-  if (view.first<model::VolumeLease>(is_restoring))
-    return fail(ErrorKind::conflict,
-                "a restore of its volumes is unfinished; `skep status` says how to finish it");
+  if (!view.first<model::Operation>(is_restoring)) return {};
+  return fail(ErrorKind::conflict,
+              "a restore of its volumes is unfinished; `skep status` says how to finish it");
+}
+
+Status check_move(const store::View& view, const Set& set, model::NodeId to) {
+  SKEP_TRY(check_upgraded(view));
+  SKEP_TRY(check_takeover(view, set, to));
+  SKEP_TRY(check_candidate(view, set, view.node(to)));
+  SKEP_TRY(check_restored(view, set));
+  const std::vector<std::string> own = set.names();
   SKEP_TRY_ASSIGN(const auto names,
-                  planner::volumes_to_move(view, own.front(), set.latest().node, to));
+                  data::volumes_to_move(view, own.front(), set.latest().node, to));
   for (const std::string& name : names) {
-    if (std::ranges::count(own, name) == 0 && view.get(model::record_id(set.latest().node, name)))
+    if (std::ranges::count(own, name) == 0 && data::at(view, set.latest().node, name))
       return fail(ErrorKind::conflict,
                   "its volume " + name + " has no standby yet; try again in a moment");
   }

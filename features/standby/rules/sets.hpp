@@ -34,6 +34,18 @@ struct Set {
   std::optional<model::StandbyCopy> standby() const;
 };
 
+// The row that isn't retired of the volume at this place, or null.
+store::Row<model::Standby> standby_of(const store::View& view, model::NodeId node,
+                                      const std::string& name);
+// The service that `name`, which is among the row's, stands for. Null if that was removed, even if another
+// stack has a service of that name now.
+store::Row<model::Service> service_of(const store::View& view, const model::Standby& row,
+                                      const std::string& name);
+// The same for the service with the label.
+inline store::Row<model::Service> owner_of(const store::View& view, const model::Standby& row) {
+  return service_of(view, row, row.services.front());
+}
+
 Set set_of(const store::View& view, const store::Row<model::Standby>& row);
 // Reads all rows. The sets are sorted by their names.
 std::vector<Set> sets_in(const store::View& view);
@@ -55,7 +67,7 @@ bool may_be_promoted(const store::View& view, const Set& set);
 
 // Whether the volume is a project's folder whose node has fallen silent between its first write and its first
 // copy. It leaves its set, so that the replica's other volumes can be promoted.
-bool is_stranded_folder(const store::View& view, const model::VolumeRecord& record);
+bool is_stranded_folder(const store::View& view, const model::Data& record);
 
 // Whether the set's services are meant to run on the node, even if it is down or full now.
 bool is_allowed(const store::View& view, const Set& set, model::NodeId node);
@@ -64,7 +76,11 @@ Status check_takeover(const store::View& view, const Set& set, model::NodeId nod
 // Checks that the node could get a copy now, and could run the set's services. Errors: conflict.
 Status check_candidate(const store::View& view, const Set& set,
                        const store::Row<model::Node>& node);
-// The same, and that no data would stay behind if the set moved there. Reads all volume claims.
+// Errors: precondition until all managers are upgraded.
+Status check_upgraded(const store::View& view);
+// Errors: conflict while a restore of its volumes is unfinished.
+Status check_restored(const store::View& view, const Set& set);
+// Checks all four, and that no data would stay behind if the set moved there.
 Status check_move(const store::View& view, const Set& set, model::NodeId to);
 
 }  // namespace skep::standby

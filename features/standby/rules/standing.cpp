@@ -56,8 +56,7 @@ struct Assessment {
                                         : "nothing can be promoted: " + possible.error().message;
     report(state, what, otherwise.empty() ? advice : advice + "; or " + otherwise,
            possible ? promote : "");
-    if (view.service_by_name(row.services.front()))
-      standing.problem->level = status::Level::critical;
+    if (owner_of(view, row)) standing.problem->level = status::Level::critical;
   }
 
   void assess_copy() {
@@ -67,7 +66,8 @@ struct Assessment {
     if (loser) standing.copy.reset();
     const bool is_late = standing.copy && standing.age > row.period + kLateness;
     if (standing.copy && !is_late) return;
-    const Result<model::NodeId> target = choose_target(view, set, now);
+    const Result<model::NodeId> target =
+        check_restored(view, set).and_then([&] { return choose_target(view, set, now); });
     const std::string why = !target       ? target.error().message
                             : row.failure ? failure_text(view, row)
                                           : "";
@@ -128,7 +128,7 @@ struct Assessment {
       standing.problem->level = status::Level::critical;
     } else if (row.failure.kind == Fault::replaced) {
       report_loss(State::replaced, row.set + " has lost its data on " + row.hostname,
-                  view.service_by_name(row.services.front())
+                  owner_of(view, row)
                       ? "accept the loss: remove the label skep.standby, and add it again"
                       : "remove the volume, which makes the copy a spare");
     } else if (row.failure.kind == Fault::unconverted && !set.is_checked()) {

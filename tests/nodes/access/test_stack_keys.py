@@ -62,14 +62,15 @@ POST:/containers/{id}/pause POST:/containers/{id}/unpause POST:/containers/{id}/
 DELETE:/containers/{id} DELETE:/skep/v1/images/{name...} POST:/images/load GET:/images/get GET:/images/{name...}/get
 POST:/images/{name...}/tag POST:/images/{name...}/push GET:/system/df POST:/images/prune POST:/build/prune
 POST:/skep/v1/volumes/{name}/backup POST:/skep/v1/volumes/{name}/measure POST:/skep/v1/volumes/{name}/restore
-POST:/skep/v1/volumes/{name}/check POST:/skep/v1/volumes/{name}/spare DELETE:/skep/v1/volumes/{name}/spare
-GET:/skep/v1/volumes/{name}/move DELETE:/skep/v1/ui GET:/metrics GET:/metrics/cadvisor DELETE:/skep/v1/volume-records
+POST:/skep/v1/volumes/{name}/check POST:/skep/v1/volume-orders/{action} POST:/skep/v1/volume-operations
+GET:/skep/v1/volume-operations GET:/skep/v1/volume-operations/{id} DELETE:/skep/v1/volume-operations/{id}
+DELETE:/skep/v1/ui GET:/metrics GET:/metrics/cadvisor DELETE:/skep/v1/volume-records
 POST:/skep/v1/https/settings POST:/skep/v1/https/rotate POST:/skep/v1/https/certificates DELETE:/skep/v1/https/certificates/{name}
 POST:/skep/v1/https/certificates/{name}/renew GET:/skep/v1/backups DELETE:/skep/v1/backups GET:/skep/v1/backups/volumes
 POST:/skep/v1/backups/jobs GET:/skep/v1/backups/plan POST:/skep/v1/backups/merge GET:/skep/v1/backups/restores
 POST:/skep/v1/backups/restores POST:/skep/v1/backups/capture GET:/skep/v1/backups/room GET:/skep/v1/notifications PUT:/skep/v1/notifications
 POST:/skep/v1/notifications POST:/skep/v1/notifications/{name}/test DELETE:/skep/v1/notifications/{name}
-POST:/skep/v1/standbys/{id}/move POST:/skep/v1/standbys/{id}/promote POST:/skep/v1/volumes/{name}/convert POST:/skep/v1/standby-node/{action}
+POST:/skep/v1/standbys/{id}/move POST:/skep/v1/standbys/{id}/promote POST:/skep/v1/standby-node/{action}
 GET:/containers/{id}/attach/ws GET:/containers/{id}/changes GET:/containers/{id}/export POST:/containers/{id}/checkpoints
 GET:/containers/{id}/checkpoints POST:/build POST:/build/cancel POST:/commit POST:/session POST:/grpc GET:/images/search
 GET:/images/{name...}/history GET:/plugins/privileges POST:/plugins/{name...} DELETE:/plugins/{name...}

@@ -3,13 +3,14 @@
 SPDX-License-Identifier: Apache-2.0
 """
 import os
+import shutil
 import subprocess
 
 import pytest
 
 from backups import Repository, back_up, clear, labelled_volume, listed, problems, start_service
 from harness import BUSYBOX, Matching, needs, node1, node2, run
-from volume_files import contents, fill
+from volume_files import contents, fill, in_database, path_of
 
 pytestmark = [pytest.mark.cluster(2), pytest.mark.endurance, needs("restic")]
 ON_NODE2 = f"--label skep.backup=pause --constraint node.hostname=={node2}"
@@ -87,7 +88,8 @@ def test_a_lost_volume_makes_backups_partial_until_it_is_forgotten(repository):
     node2.skep("volume create --label skep.backup=pause unknown")
     assert node1.skep("backup volumes", stderr=subprocess.STDOUT) == Matching(f"WARNING: volume unknown of {node2} has the label")
     back_up()
-    node2.skep("volume rm notes")
+    shutil.rmtree(path_of("notes", 2).parent)
+    in_database(node2, "DELETE FROM volume WHERE name = 'notes'")
     node1.skep("backup run", fails=f"is partial; .* no longer has it; .*`skep volume forget notes@{node2}`")
     assert (repository.texts("notes"), sorted(problems())) == (["last"], [f"the data of notes@{node2} is lost", "the last backup failed"])
     node1.skep("volume forget notes")

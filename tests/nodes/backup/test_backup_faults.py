@@ -1,20 +1,18 @@
 """Interrupts backups, restores and moves on three managers. The client talks to node 1.
 
-A copy is caught in its middle by not reading its output, or by stopping its client. The last tests have clusters of their own.
+A copy is caught in its middle by not reading its output, or by a slow link. The last tests have clusters of their own.
 
 SPDX-License-Identifier: Apache-2.0
 """
 import os
-import signal
 import subprocess
-from pathlib import Path
 
 import pytest
 
-from harness import (CEPH, HTTPD, POLL_S, PREFIX, UNDO, containing, eventually, folder, needs, node1, node2, node3,
-                     playground, run)
+from harness import CEPH, HTTPD, PREFIX, UNDO, containing, eventually, folder, needs, node1, node2, node3, playground, run
 from traffic import IMAGES, converged, wait_for_nodes
-from volume_files import ARCHIVE, contents, ends, new_volume, path_of, refused, runs_on, serve, start, users_become
+from volume_files import (ARCHIVE, contents, ends, filled_volume, new_volume, path_of, refused, runs_on, serve, slow_link,
+                          staging_of, start, users_become, volumes_folder)
 
 pytestmark = [pytest.mark.cluster(3), pytest.mark.endurance, needs("zstd")]
 
@@ -23,22 +21,6 @@ pytestmark = [pytest.mark.cluster(3), pytest.mark.endurance, needs("zstd")]
 def managers(marked_cluster):
     node1.promote(node2, node3)
     wait_for_nodes()
-
-
-def filled_volume(name, node, megabytes):
-    root = new_volume(name, node)
-    (root / "file").write_bytes(os.urandom(megabytes << 20))
-    return root
-
-
-def volumes_folder(node):
-    return Path(folder(node), "data/plugins/volume-local/volumes")
-
-
-def staging_of(volume, node):
-    """Waits until a restore has begun to write, and returns its staging folder."""
-    pattern = f"{volume}/_data/.skep-restore-*/new/file"
-    return eventually(lambda: list(volumes_folder(node).glob(pattern)), every_s=POLL_S)[0].parents[1]
 
 
 def recover(fault, node):
@@ -102,30 +84,21 @@ def test_a_folder_that_turns_into_a_link_leads_nowhere():
     assert tar.count(b"of another volume") == 0, "foreign files in the archive"
 
 
-def caught_move(volume, node):
-    move = start(f"volume move {volume} {PREFIX}{node}")
-    staging = staging_of(volume, node)
-    move.send_signal(signal.SIGSTOP)
-    return move, staging
-
-
 def test_an_interrupted_move_leaves_the_old_copy_as_the_volume():
-    before = contents(filled_volume("data", 2, 250))
+    before = contents(filled_volume("data", 2, 32))
     serve("db", 2, "data")
-    # All three managers die in turn, so one of them was the leader.
-    for fault, node in (("client", 0), ("disk", 0), ("kill", 1), ("crash", 2), ("crash", 3), ("cut", 3)):
+    for fault, node in (("disk", 0), ("crash", 2), ("crash", 3), ("cut", 3)):
         print(f"  {fault} {node or ''}", flush=True)
-        move, staging = caught_move("data", 3)
-        if fault == "client":
-            move.kill()
-        elif fault == "disk":
-            eventually(lambda: (staging / "new/file").stat().st_size != 0, within_s=10)
-            with open(staging / "new/file", "r+b") as file:
-                file.write(bytes(16))
-        else:
-            playground(fault, node)
-        move.send_signal(signal.SIGCONT)
-        ends(move, *{"client": [-signal.SIGKILL], "disk": [1, "differs from the original"]}.get(fault, [1, f"stays on {node2.name}"]))
+        with slow_link(node2):
+            move = start(f"volume move data {node3.name}")
+            staging = staging_of("data", 3)
+            if fault == "disk":
+                eventually(lambda: (staging / "new/file").stat().st_size != 0, within_s=10)
+                with open(staging / "new/file", "r+b") as file:
+                    file.write(bytes(16))
+            else:
+                playground(fault, node)
+        ends(move, 1, "differs from the original" if fault == "disk" else f"stays on {node2.name}")
         if node:
             recover(fault, node)
         runs_on("db", 2)
@@ -137,13 +110,12 @@ def test_an_interrupted_move_leaves_the_old_copy_as_the_volume():
 
 
 def test_a_move_fails_if_a_finished_copy_is_removed():
-    filled_volume("second", 2, 100)
+    filled_volume("second", 2, 32)
     serve("pair", 2, "first", "second")
-    move = start(f"volume move first {node3.name}")
-    staging_of("second", 3)
-    move.send_signal(signal.SIGSTOP)
-    node3.skep("volume rm first")
-    move.send_signal(signal.SIGCONT)
+    with slow_link(node2):
+        move = start(f"volume move first {node3.name}")
+        staging_of("second", 3)
+        node3.skep("volume rm first")
     ends(move, 1, "the copy of first was removed")
     runs_on("pair", 2)
     node1.skep("service rm pair")

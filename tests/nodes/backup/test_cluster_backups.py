@@ -223,12 +223,12 @@ def test_no_task_starts_after_an_interrupted_restore_until_it_is_repeated_or_aba
     node1.exec("duo.1", "echo saved | tee /one/file /two/file")
     restore = "backup restore --stack duo --replace --backup " + node1.skep("backup run").split()[1]
     good = saved()
-    for fault in lambda client: client.kill(), lambda _: node1.restart():
+    for fault in lambda pid: os.kill(int(run("ps", "-o", "ppid=", "-p", pid)), signal.SIGKILL), lambda _: node1.restart():
         change()
         client = start(restore)
         pid = int(eventually(lambda: run("pgrep", "-f", f"^restic .*{good['two']} /two.tar"), every_s=0.02).split()[0])
         os.kill(pid, signal.SIGSTOP)
-        fault(client)
+        fault(str(pid))
         client.communicate()
         stays_down()
         with contextlib.suppress(ProcessLookupError):
@@ -273,10 +273,11 @@ def test_a_share_is_saved_although_no_task_has_mounted_it():
     node1.skep("backup run")
     assert saved_file("by-hand", "file") == saved_file("declared", "file") == "shared"
     assert set(node2.skep("volume ls -q").split()) - set(KEPT) == {"by-hand"}
-    node2.skep("volume rm by-hand")  # the managers still know how to mount it
+    node2.skep("volume rm by-hand")
+    eventually(lambda: node1.get("/skep/v1/volume-records?name=by-hand"), [])
     (folder / "file").write_text("later")
     node1.skep("backup run")
-    assert saved_file("by-hand", "file") == "later"
+    assert ("by-hand" in saved(), saved_file("declared", "file")) == (False, "later")
     clear(*KEPT)
 
 

@@ -183,7 +183,8 @@ def test_an_interrupted_restore_keeps_its_finished_volumes_and_starts_no_service
         bucket.server.send_signal(signal.SIGSTOP)
         job = new.pids("process:skep-backup")
     try:
-        assert job
+        restore(new, bucket, "--all", fails="a restore is running")  # although its client is gone
+        os.kill(job[0], signal.SIGKILL)
         eventually(lambda: new.pids("process:skep-backup"), [])
     finally:
         bucket.server.send_signal(signal.SIGCONT)

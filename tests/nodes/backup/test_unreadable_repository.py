@@ -14,6 +14,7 @@ from sshd import SSHD
 
 pytestmark = [pytest.mark.cluster(1), needs("restic")]
 CREATED, OPENED, REFUSED = "Created the repository.", "Opened the existing repository.", "nothing was created"
+LOST_CONFIG = "has lost its file `config`"
 
 
 def init(*arguments, **options):
@@ -36,6 +37,28 @@ def test_a_bucket_that_refuses_reads_keeps_its_repository(tmp_path):
         assert CREATED in init(*place)
 
 
+def test_a_bucket_that_lacks_only_its_config_opens_again_once_that_is_back(tmp_path):
+    (tmp_path / "keys").write_text(KEYS)
+    with S3(node1) as store:
+        place = (store.url, "--env-file", tmp_path / "keys")
+        assert CREATED in init(*place)
+        (key,) = (name for name in store.objects if name.startswith("keys/"))
+        config = store.objects.pop("config")
+        for _ in range(2):
+            init(*place, fails=LOST_CONFIG)
+        # restic tries the keys in the order of the list, so it meets any new one first.
+        store.objects.update({"config": config, key: store.objects.pop(key)})
+        assert OPENED in init(*place)
+
+
+def test_a_folder_that_lacks_only_its_config_stays_as_it_is(tmp_path):
+    assert CREATED in init(tmp_path)
+    (tmp_path / "config").unlink()
+    before = sorted(tmp_path.rglob("*"))
+    init(tmp_path, fails=f"{REFUSED}.*{LOST_CONFIG}")
+    assert sorted(tmp_path.rglob("*")) == before
+
+
 def test_a_folder_with_a_damaged_repository_gets_no_new_one(tmp_path):
     (tmp_path / "config").touch()
     init(tmp_path, fails=f"{REFUSED}.*config file has zero size")
@@ -48,6 +71,10 @@ def test_an_sftp_server_gets_a_repository_only_once_it_answers():
     remote, known_hosts = sftp_repository(node1)
     init(*remote, fails=f"{REFUSED}.*Host key verification failed")
     assert CREATED in init(*remote, "--known-hosts", known_hosts)
+    config = node1.folder / "repository/config"
+    lost = config.rename(config.with_name("lost"))
+    init(*remote, "--known-hosts", known_hosts, fails=LOST_CONFIG)
+    lost.replace(config)
     assert OPENED in init(*remote, "--known-hosts", known_hosts)
 
 

@@ -124,6 +124,16 @@ def test_a_volumes_archive_is_restored(opened):
     assert node1.docker("run --rm -v unpacked:/data", BUSYBOX, "cat", "/data/file") == "shop_db 1"
 
 
+def test_a_moved_volume_returns_to_its_spare(opened):
+    has_spare = "moved" in node3.skep("volume ls -q").split()
+    assert has_spare == ("moved.1" in opened.facts["Places"])
+    if has_spare:
+        opened.check_data(["moved.1"])
+        node3.docker("run --rm -v moved:/data", BUSYBOX, "true", fails="is a spare copy")
+        node1.skep(f"volume move moved {node3}")
+        eventually(lambda: whereabouts(node1, "moved.1"), [node3.name, "after the move"])
+
+
 @standbys.needs_btrfs
 def test_a_standby_takes_over(opened):
     assert bool(node1.get("/skep/v1/standbys")) == opened.has_standby
@@ -156,3 +166,13 @@ def test_a_backup_is_restored_on_new_machines(sample):
     sample.check_data(sample.facts["Saved"])
     check_files_of_stack()
     assert node1.skep("user ls -q") == "ann"
+
+
+@pytest.mark.endurance
+def test_a_worker_finds_its_objects_in_its_records(sample):
+    sample.new_machines(3, with_data=True)
+    for path in (PLAYGROUND / node3.name).glob("data/agent.db*"):
+        path.unlink()
+    sample.start([node3])
+    for path in ("/containers/alone/json", "/networks/own"):
+        check(node3.get(path), sample.facts["Worker"][path], path)

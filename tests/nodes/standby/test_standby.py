@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from backups import Repository, back_up
-from harness import BUSYBOX, Matching, Repeated, eventually, needs, node1
+from harness import BUSYBOX, POLL_S, Matching, Repeated, eventually, needs, node1, node2, node3
 from standbys import await_copy, cut_power, inside, needs_btrfs, places, pool_of, read_volume, serve, standby, volumes_on
-from volume_files import ARCHIVE, fill_tuned, path_of, tuning
+from volume_files import ARCHIVE, fill_tuned, path_of, start, tuning
 
 pytestmark = [needs_btrfs, pytest.mark.cluster(3)]
 
@@ -33,6 +33,7 @@ def test_a_replica_switches_over_is_promoted_and_loses_its_standby():
     inside("db", "echo moved >/data/file")
     assert node1.skep("volume move db_data", first) == Matching(f"db.1 has switched to {first}, and its standby copy is on {second}")
     assert inside("db", "cat /data/file") == "moved"
+    second.skep(f"run --rm -v db_data:/data {BUSYBOX} true", fails="is a standby copy on this node")
 
     # The first node is only cut off, and its task goes on writing.
     await_copy("db")
@@ -69,6 +70,30 @@ def test_a_volume_with_data_is_converted_by_one_command():
     assert standby("old")["Hostname"] == second.name
     assert inside("old", "cat /data/link; stat -c %h /data/link; stat -c %u /data") == "kept\n2\n70"
     node1.skep("service rm old")
+
+
+@pytest.mark.endurance
+def test_neither_a_conversion_nor_a_switch_needs_its_client_and_the_spare_of_a_move_makes_way():
+    def kill_client(command, has_come_to_step):
+        with start(command) as client:
+            eventually(has_come_to_step, every_s=POLL_S)
+            client.kill()
+
+    serve("alone", options="--stop-signal TERM --stop-grace-period 2s")
+    (home,) = node1.get("/skep/v1/volume-nodes?volume=alone_data")
+    node1.skep("volume move alone_data", node2 if home["Hostname"] == node3.name else node3)
+    node1.skep("service update -d --label-add skep.standby=5s alone")
+    eventually(lambda: standby("alone")["State"], "unconverted")
+    kill_client("standby convert alone", lambda: node1.get("/skep/v1/volume-operations"))
+    steps = {"begun": lambda: standby("alone")["MoveTo"], "stopping": lambda: not node1.running("alone"),
+             "switched": lambda: standby("alone")["Hostname"] == second.name}
+    for step, has_come_to_it in steps.items():
+        first, second = places("alone")
+        inside("alone", f"echo {step} >/data/file")
+        kill_client("standby switch alone", has_come_to_it)
+        eventually(lambda: places("alone"), (second, first))
+        assert inside("alone", "cat /data/file") == step
+    node1.skep("service rm alone")
 
 
 @pytest.mark.endurance
@@ -114,6 +139,10 @@ def test_an_exec_waits_for_the_pause_in_which_two_volumes_get_their_snapshots():
     node1.skep("service rm busy")
 
 
+def lose_volume(node, name):
+    node.shell(f"cd {pool_of(node).parent}/volumes; mv {name} .lost-$$")
+
+
 @pytest.mark.endurance
 def test_an_empty_volume_never_replaces_the_copy():
     serve("gone")
@@ -121,26 +150,28 @@ def test_an_empty_volume_never_replaces_the_copy():
     inside("gone", "echo precious >/data/file")
     await_copy("gone")
     node1.skep("service scale gone=0")
-    eventually(lambda: first.pipeline("skep ps -aq --filter volume=gone_data | xargs -r skep rm; skep volume rm gone_data"))
+    lose_volume(first, "gone_data")
     node1.skep("service scale -d gone=1")
     eventually(lambda: standby("gone")["State"], "replaced")
     node1.skep("standby promote -f gone")
     eventually(lambda: second.exec(second.container("gone"), "cat /data/file"), "precious")
+
+    assert places("gone") == (second, first)
+    node1.skep("service scale gone=0")
+    eventually(lambda: second.pipeline("skep ps -aq --filter volume=gone_data | xargs -r skep rm; skep volume rm gone_data"))
+    eventually(lambda: [read_volume(first, one, "cat /data/file") for one in volumes_on(first, "gone_data.spare-")], ["precious"])
     node1.skep("service rm gone")
 
 
 @pytest.mark.endurance
 def test_a_lost_disk_is_noticed_between_two_copies_on_either_node():
-    def lose_volume(node):
-        node.shell(f"cd {pool_of(node).parent}/volumes; mv rare_data .lost-$$")
-
     serve("rare", "--label skep.standby=1h --mount target=/anonymous")
     first, second = places("rare")
     inside("rare", "echo kept >/anonymous/file")
     before = standby("rare")["Copy"]["TakenAt"]
-    lose_volume(second)
+    lose_volume(second, "rare_data")
     eventually(lambda: (one := standby("rare"))["State"] == "ok" and one["Copy"]["TakenAt"] != before)
-    lose_volume(first)
+    lose_volume(first, "rare_data")
     eventually(lambda: standby("rare")["State"], "replaced")
     node1.skep("standby promote -f rare")
     eventually(lambda: second.exec(second.container("rare"), "cat /anonymous/file"), "kept")

@@ -16,8 +16,7 @@ def serve(manager, name, options):
 
 
 def task_in(state, manager, service):
-    return eventually(lambda: [one for one in manager.tasks(service, state)
-                               if state == "rejected" or one["DesiredState"] == "running"])[0]
+    return eventually(lambda: [one for one in manager.tasks(service, state) if one["DesiredState"] == "running"])[0]
 
 
 def scale_to_zero(manager, service):
@@ -34,7 +33,7 @@ def test_a_task_gets_a_spare_copy_only_if_the_operator_sends_it_there(new_cluste
     manager.docker("service update -d --constraint-rm node.role==manager db")
     manager.skep(f"volume move data {worker.name}")
     serve(manager, "stray", "--constraint node.role==manager --mount src=data,dst=/data")
-    assert "is a spare copy" in task_in("rejected", manager, "stray")["Status"]["Err"]
+    manager.wait_for_task("stray", f"^Pending .*a move has left a spare copy of data on {manager.name}")
     manager.docker("service rm stray")
     worker.playground("crash")
     eventually(lambda: manager.skep(f"volume move --no-copy data {manager.name}"))

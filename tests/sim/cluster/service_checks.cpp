@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "core/base/units.hpp"
+#include "core/data/where.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/validate.hpp"
 #include "tests/sim/cluster/tasks.hpp"
@@ -294,7 +295,7 @@ Status check_shared_volumes(const Decision& decision, const model::Task& task) {
     view.each_task([&](const TaskRow& other) {
       if (!other->wanted() || !shares(view, other->service_name, volume)) return;
       const store::Row<model::VolumeClaim> claim = view.get(model::claim_id(*other, volume));
-      is_apart |= claim && claim->node != task.node;
+      is_apart |= claim && data::place_of(view, *claim).node != task.node;
       is_apart |= other->node && !other->ended() && other->node != task.node;
     });
     if (is_apart) return broken(short_name(task) + " is placed away from volume " + volume);

@@ -304,7 +304,7 @@ std::optional<Users::Change> Users::change_volume(const store::View& view) {
   const uint64_t kind = random_.below(8);
   if (kind == 0) return Change{"remove " + name, model::VolumeChange{Kind::remove, volume.id}};
   if (kind == 1) {
-    const model::VolumeLease hold{.volumes = {name}, .stops_users = random_.per_mille(500)};
+    const model::Operation hold{.volumes = {name}, .stops_users = random_.per_mille(500)};
     return Change{"hold " + name, manager::LeaseVolumes{hold}};
   }
   if (kind <= 4 && checks_.storage().always_fences())

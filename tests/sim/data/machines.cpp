@@ -1,12 +1,11 @@
-// Plays the agents and the job with as little logic as they have themselves.
+// Plays the agents with as little logic as they have themselves (daemon/agent/lifecycle/mounts_step.cpp).
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/data/machines.hpp"
 
 #include <algorithm>
 
-#include "core/planner/volumes/leases.hpp"
-#include "core/requests/stack_requests.hpp"
-#include "core/requests/volume_requests.hpp"
+#include "core/data/changes.hpp"
+#include "core/model/stack.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/mounts.hpp"
 #include "core/rules/project_folders.hpp"
@@ -17,13 +16,10 @@ namespace {
 
 using model::TaskState;
 
-bool is_really_shared(const std::optional<model::VolumeDriverConfig>& driver) {
-  return driver &&
-         (driver->name == "cloud" || model::label_value(driver->options, "type") == "nfs");
-}
+constexpr const char* kGuardedLabel = "skep.stack.guarded";
 
-void must(const Status& done) {
-  SKEP_ASSERT(done.has_value(), done.error().message.c_str());
+bool lists(const std::vector<std::string>& names, const std::string& name) {
+  return std::ranges::count(names, name) > 0;
 }
 
 }  // namespace
@@ -49,8 +45,239 @@ model::Mount mount_of_kind(const std::string& kind, const std::string& name) {
   return mount;
 }
 
+Place place_of(model::NodeId node, const std::string& name,
+               const std::optional<model::VolumeDriverConfig>& driver) {
+  const bool is_share =
+      driver && (driver->name == "cloud" || model::label_value(driver->options, "type") == "nfs");
+  return {is_share ? model::NodeId() : node, name};
+}
+
 Machines::Machines(size_t nodes) {
   replace_cluster(nodes, "node");
+}
+
+Status Machines::note(const model::VolumeNews& news) {
+  return write(data::note, news, world_->ids(), world_->now());
+}
+
+// --- tasks
+
+bool Machines::is_foreign(const model::Task& task, const model::Mount& mount, const Place& place) {
+  const std::string stack = mount.volume ? model::stack_name(mount.volume->labels) : "";
+  if (!disks.contains(place) || mount.source.empty() || stack.empty()) return false;
+  const model::Labels& labels = extras[place].labels;
+  if (model::stack_name(labels) == stack) return false;
+  return lists(view().spec_of(task)->task.guarded_volumes, place.name)
+             ? !lists(task.expected_volumes, place.name)
+             : labels.contains(kGuardedLabel);
+}
+
+// Creates the volume if it is missing. Binds and shares have no mark.
+Status Machines::admit(const model::Task& task, const model::Mount& mount, const Place& place) {
+  const bool has_mark = place.node && mount.is_volume();
+  const auto use = std::ranges::find(task.data, place.name, &model::DataUse::name);
+  const data::Mounter mounter{true, use == task.data.end() ? nullptr : &*use,
+                              lists(task.expected_volumes, place.name)};
+  if (has_mark && task.awaits_expected_volumes && mounter.is_expected &&
+      (!disks.contains(place) || extras[place].is_new))
+    return fail(ErrorKind::unavailable, "its node lacks it since it joined again");
+  if (is_foreign(task, mount, place)) return fail(ErrorKind::conflict, "it is taken");
+  if (is_copy(place)) return fail(ErrorKind::conflict, "it is a standby copy");
+  const data::Mark* found = has_mark && disks.contains(place) ? &extras[place].data : nullptr;
+  SKEP_TRY_ASSIGN(const data::Admission admission,
+                  data::admit(place.name, "its node", found, mounter));
+  if (admission.discards) erase(place);
+  if (disks.try_emplace(place).second) {
+    extras[place] = {
+        .can_send = !task.volume_driver.empty() && !(mount.volume && mount.volume->driver),
+        .labels = mount.volume ? mount.volume->labels : model::Labels(),
+        .is_new = true};
+    if (lists(view().spec_of(task)->task.guarded_volumes, place.name))
+      extras[place].labels[kGuardedLabel] = "";
+    removed_.erase(place);
+    on_create(place);
+  }
+  if (has_mark) extras[place].data = admission.mark;
+  extras[place].mark.role = model::VolumeMark::Role::live;
+  return {};
+}
+
+// As await_predecessor() in daemon/agent/tasks/task_controller.cpp.
+bool Machines::has_predecessor(const Container& container) const {
+  const model::Task& task = container.task;
+  return std::ranges::any_of(containers, [&](const auto& one) {
+    const model::Task& other = one.second.task;
+    const store::Row<model::Task> row = view().task(other.id);
+    const auto is_same = [](const auto& a, const auto& b) { return a.second == b.second; };
+    return other.node == task.node && other.service_name == task.service_name &&
+           (other.service != task.service ||
+            (other.slot == task.slot && !(row && row->wanted()))) &&
+           std::ranges::find_first_of(container.mounts, one.second.mounts, is_same) !=
+               container.mounts.end();
+  });
+}
+
+// A task whose node refuses a mount waits, and is tried again.
+void Machines::start(const model::Task& task) {
+  Container container{task, view().spec_of(task)};
+  model::TaskStatus status{.state = TaskState::running, .timestamp = world_->now()};
+  status.container.emplace();
+  for (const model::Mount& mount : container.spec->task.container.mounts) {
+    std::string name =
+        model::mount_text(mount.source, task, *container.spec, view().node(task.node).get());
+    if (name.empty() && !model::keeps_anonymous_volumes(container.spec->labels)) continue;
+    if (name.empty()) {
+      name = model::anonymous_volume_name(model::anonymous_volume_prefix(task), mount.target);
+      status.anonymous_volumes.push_back(name);
+    }
+    const Place place =
+        place_of(task.node, name, mount.volume ? mount.volume->driver : std::nullopt);
+    if (task.awaits_expected_volumes && lists(task.expected_volumes, name) &&
+        model::names_a_bind(name) && !disks.contains(place))
+      return;
+    container.mounts.emplace_back(mount, place);
+  }
+  for (const auto& [mount, place] : container.mounts) {
+    if (!admit(task, mount, place)) return;
+  }
+  if (has_predecessor(container)) return;
+  containers[task.id] = container;
+  for (const auto& [mount, place] : container.mounts) on_mount(task, mount, place);
+  add_tokens(container);
+  world_->report_status(task, status);
+}
+
+void Machines::add_tokens(const Container& container) {
+  for (const auto& [mount, place] : container.mounts) {
+    if (!disks.contains(place) ||
+        (model::is_observed(mount) && disks[place].empty() && !writes_by_chance()))
+      continue;
+    disks[place].insert(++tokens_);
+    on_write(container.task, mount, place);
+  }
+}
+
+void Machines::write_data(model::TaskId container) {
+  add_tokens(containers.at(container));
+}
+
+void Machines::obey(model::TaskId id) {
+  const store::Row<model::Task> task = view().task(id);
+  if (!task || task->ended() || store::is_silent(view(), task->node)) return;
+  const TaskState next = std::min(task->desired, TaskState::shutdown);
+  const bool runs = task->status.state == TaskState::running;
+  if (!runs && next == TaskState::running) return start(*task);
+  model::TaskStatus status = task->status;
+  status.state = std::max(status.state, next);
+  if (const auto container = containers.find(id); container != containers.end()) {
+    if (next > TaskState::running && writes_by_chance()) add_tokens(container->second);
+    status.unwritten_folders.clear();
+    for (const auto& [mount, place] : container->second.mounts) {
+      if (model::is_observed(mount) && disks.contains(place) && disks[place].empty())
+        status.unwritten_folders.push_back(place.name);
+    }
+  } else if (runs) {  // its node has lost power, and looks at its folders once more
+    if (next == TaskState::running) status.state = TaskState::failed;
+    std::erase_if(status.unwritten_folders, [&](const std::string& name) {
+      return disks.contains({task->node, name}) && !disks[{task->node, name}].empty();
+    });
+  }
+  if (status != task->status) world_->report_status(*task, status);
+  reap();
+}
+
+void Machines::reap() {
+  std::erase_if(containers, [&](const auto& one) {
+    const store::Row<model::Task> task = view().task(one.first);
+    const store::Row<model::Node> node = view().node(one.second.task.node);
+    return !node || node->has_left() || (!node->is_down() && (!task || task->ended()));
+  });
+}
+
+void Machines::obey() {
+  reap();
+  for (uint64_t entries = 0; std::exchange(entries, world_->entries()) != world_->entries();) {
+    std::vector<model::TaskId> all;
+    view().each_task([&](const auto& task) {
+      if (!task->ended()) all.push_back(task->id);
+    });
+    for (const model::TaskId id : all) obey(id);
+  }
+}
+
+void Machines::settle() {
+  for (const int seconds : {0, 6, 40, 6}) {
+    world_->pass(std::chrono::seconds(seconds));
+    obey();
+  }
+}
+
+// --- nodes
+
+model::NodeDescription Machines::description_of(model::NodeId id) const {
+  model::NodeDescription description = view().node(id)->description;
+  description.hostname = hostnames_.at(id);
+  if (description.shared_drivers.empty()) {
+    description.plugins.insert(description.plugins.end(),
+                               {{"Volume", "plugin"}, {"Volume", "cloud"}});
+    description.shared_drivers = {"cloud"};
+  }
+  description.low_on_disk = full_disks_.contains(id);
+  description.removed_volumes.clear();
+  for (const auto& [place, data] : removed_) {
+    if (place.node == id && !disks.contains(place))
+      description.removed_volumes.push_back({place.name, data});
+  }
+  return description;
+}
+
+void Machines::describe(model::NodeId id) {
+  if (!store::is_silent(view(), id))
+    must(world_->ask(requests::node_describes, id, description_of(id)));
+}
+
+void Machines::join(const std::string& hostname) {
+  world_->join();
+  const store::Row<model::Node> joined = node(world_->nodes() - 1);
+  hostnames_[joined->id] = hostname.empty() ? "node" + std::to_string(world_->nodes()) : hostname;
+  describe(joined->id);
+}
+
+void Machines::regain(size_t index) {
+  const model::NodeId id = world_->node(index);
+  must(world_->ask(requests::node_ready, id, description_of(id), "10.77.0.1", model::NodeTrust()));
+  reap();
+}
+
+void Machines::power_off(size_t index) {
+  std::erase_if(containers,
+                [&](const auto& one) { return one.second.task.node == world_->node(index); });
+  world_->lose(index);
+}
+
+void Machines::rejoin(size_t index, const std::string& hostname) {
+  reap();
+  join(hostname);
+  for (const auto& [place, tokens] : std::map(disks)) {
+    if (place.node != world_->node(index)) continue;
+    const Place kept{world_->node(world_->nodes() - 1), place.name};
+    disks[kept] = tokens;
+    (extras[kept] = extras[place]).is_new = false;
+    disks.erase(place);
+  }
+}
+
+void Machines::rename(size_t index, const std::string& hostname) {
+  std::ignore = world_->set_labels(index, {{"skep.hostname", hostname}});  // it may be taken
+}
+
+void Machines::toggle_full_disk(size_t index) {
+  if (full_disks_.erase(world_->node(index)) == 0) full_disks_.insert(world_->node(index));
+  describe(world_->node(index));
+}
+
+Status Machines::check_room(model::NodeId node) const {
+  return full_disks_.contains(node) ? fail(ErrorKind::exhausted, "its disk is full") : Status();
 }
 
 void Machines::replace_cluster(size_t nodes, const std::string& prefix) {
@@ -59,85 +286,14 @@ void Machines::replace_cluster(size_t nodes, const std::string& prefix) {
   if (before) world_->pass(before - world_->now() + std::chrono::hours(1));
   world_->edit(world_->node(0), [](model::Node& node) { node.manager.emplace(); });
   std::erase_if(disks, [](const auto& one) { return static_cast<bool>(one.first.node); });
+  containers.clear();
   for (size_t index = 0; index < nodes; ++index) {
-    if (prefix != "node") rename(index, prefix + std::to_string(index + 1));
-    regain(index);
+    hostnames_[world_->node(index)] = prefix + std::to_string(index + 1);
+    describe(world_->node(index));
   }
 }
 
-void Machines::join() {
-  world_->join();
-  regain(world_->nodes() - 1);
-}
-
-void Machines::regain(size_t index) {
-  world_->regain(index);
-  model::NodeDescription description = node(index)->description;
-  description.plugins.insert(description.plugins.end(),
-                             {{"Volume", "plugin"}, {"Volume", "cloud"}});
-  description.shared_drivers = {"cloud"};
-  must(world_->ask(requests::node_describes, world_->node(index), description));
-}
-
-void Machines::rename(size_t index, const std::string& hostname) {
-  std::ignore = world_->set_labels(index, {{"skep.hostname", hostname}});  // it may be taken
-}
-
-void Machines::start(const model::Task& task) {
-  const store::Row<model::ServiceSpec> spec = view().spec_of(task);
-  model::TaskStatus status{.state = TaskState::running, .timestamp = world_->now()};
-  status.container.emplace();
-  std::vector<std::pair<model::Mount, Place>> mounts;
-  for (const model::Mount& mount : spec->task.container.mounts) {
-    std::string name = model::mount_text(mount.source, task, *spec, view().node(task.node).get());
-    if (name.empty()) {
-      name = model::anonymous_volume_name(model::anonymous_volume_prefix(task), mount.target);
-      status.anonymous_volumes.push_back(name);
-    }
-    const bool is_shared = mount.volume && is_really_shared(mount.volume->driver);
-    mounts.emplace_back(mount, Place{is_shared ? model::NodeId() : task.node, name});
-  }
-  const auto is_missing = [&](const std::string& name) {
-    return !disks.contains({task.node, name}) || extras[{task.node, name}].is_new;
-  };
-  if (task.awaits_expected_volumes && std::ranges::any_of(task.expected_volumes, is_missing))
-    return;
-  if (std::ranges::any_of(mounts, [&](const auto& one) { return is_copy(one.second); })) return;
-  containers[task.id] = {task, mounts};
-  for (const auto& [mount, place] : mounts) {
-    if (disks.try_emplace(place).second) {
-      extras[place] = {
-          .can_send = !task.volume_driver.empty() && !(mount.volume && mount.volume->driver),
-          .is_new = true};
-      if (on_create) on_create(place);
-    }
-    extras[place].mark.role = model::VolumeMark::Role::live;
-    if (on_mount) on_mount(task, mount, place);
-    if (model::is_observed(mount) && disks[place].empty() && !writes_to_folder()) continue;
-    add_token(place);
-    if (on_write) on_write(task, mount, place);
-  }
-  world_->report_status(task, status);
-}
-
-void Machines::add_token(const Place& place) {
-  disks[place].insert(written_at.size());
-  written_at.push_back(world_->now());
-}
-
-void Machines::write_data(model::TaskId id) {
-  const Container& container = containers.at(id);
-  for (const auto& [mount, place] : container.mounts) {
-    if (model::is_observed(mount) || !disks.contains(place)) continue;
-    add_token(place);
-    // Nothing is promised about what a container writes after its replica has been taken elsewhere.
-    const store::Row<model::VolumeClaim> claim =
-        view().get(model::claim_id(container.task, place.name));
-    if (on_write && claim && claim->node == place.node &&
-        view().get(model::record_id(place.node, place.name)))
-      on_write(container.task, mount, place);
-  }
-}
+// --- volumes
 
 bool Machines::is_mounted(const Place& place) const {
   return std::ranges::any_of(containers, [&](const auto& one) {
@@ -151,192 +307,34 @@ bool Machines::is_copy(const Place& place) const {
          extras.at(place).mark.role == model::VolumeMark::Role::copy;
 }
 
-void Machines::write_to_folder(const model::Task& task) {
-  const store::Row<model::ServiceSpec> spec = view().spec_of(task);
-  for (const model::Mount& mount : spec->task.container.mounts) {
-    if (!model::is_observed(mount)) continue;
-    add_token({task.node, mount.source});
-    if (on_write) on_write(task, mount, {task.node, mount.source});
-  }
+bool Machines::is_spare(const Place& place) const {
+  return disks.contains(place) && extras.contains(place) &&
+         extras.at(place).data.state == data::Mark::State::spare;
 }
 
-std::vector<std::string> Machines::unwritten_folders(const model::Task& task) {
-  std::vector<std::string> names;
-  const store::Row<model::ServiceSpec> spec = view().spec_of(task);
-  for (const model::Mount& mount : spec->task.container.mounts) {
-    const auto folder = disks.find({task.node, mount.source});
-    if (model::is_observed(mount) && folder != disks.end() && folder->second.empty())
-      names.push_back(mount.source);
-  }
-  return names;
+void Machines::erase(const Place& place) {
+  on_overwrite(place);
+  disks.erase(place);
 }
 
-void Machines::obey() {
-  for (uint64_t entries = 0; std::exchange(entries, world_->entries()) != world_->entries();) {
-    std::vector<model::TaskId> all;
-    view().each_task([&](const auto& task) { all.push_back(task->id); });
-    for (const model::TaskId id : all) {
-      const store::Row<model::Task> task = view().task(id);
-      if (!task || task->ended() || store::is_silent(view(), task->node)) continue;
-      const TaskState next = std::min(task->desired, TaskState::shutdown);
-      const bool runs = task->status.state == TaskState::running;
-      if (!runs && next == TaskState::running) {
-        start(*task);
-        continue;
-      }
-      if (runs && next > TaskState::running && writes_to_folder()) write_to_folder(*task);
-      model::TaskStatus status = task->status;
-      status.state = std::max(status.state, next);
-      if (runs) status.unwritten_folders = unwritten_folders(*task);
-      if (status != task->status) world_->report_status(*task, status);
-    }
-    std::erase_if(containers, [&](const auto& one) {
-      const store::Row<model::Task> task = view().task(one.first);
-      const store::Row<model::Node> node = view().node(one.second.task.node);
-      return !node || (!node->is_down() && (!task || task->ended()));
-    });
-  }
-}
-
-void Machines::settle() {
-  for (const int seconds : {0, 6, 40, 6}) {
-    world_->pass(std::chrono::seconds(seconds));
-    obey();
-  }
-}
-
-void Machines::with_users_stopped(const Place& place, model::NodeId moved_to,
-                                  std::vector<std::string> names,
-                                  const std::function<void()>& work) {
-  const model::VolumeLease wanted{
-      .volumes = std::move(names), .node = place.node, .stops_users = true};
-  const auto lease = world_->ask(planner::lease_volumes, wanted, world_->ids(), world_->now());
-  obey();
-  work();
-  must(world_->ask(planner::end_volume_lease, lease.value(), moved_to));
-}
-
-Result<std::vector<std::string>> Machines::move(const Place& from, model::NodeId to) {
-  obey();  // a node refuses the move if a task has created the volume meanwhile
-  SKEP_TRY_ASSIGN(const auto names, planner::volumes_to_move(view(), from.name, from.node, to));
-  SKEP_TRY(planner::check_no_copies(view(), names, *view().node(to)));
-  for (const std::string& name : names) {
-    if (disks.contains({to, name})) return fail(ErrorKind::conflict, "it has data there");
-  }
-  with_users_stopped(from, to, names, [&] {
-    for (const std::string& name : names) {
-      if (auto data = disks.extract({from.node, name})) disks[{to, name}] = data.mapped();
-      extras[{to, name}] = {.can_send = extras[{from.node, name}].can_send};
-    }
-  });
-  return names;
+Status Machines::create(const Place& place) {
+  if (disks.try_emplace(place).second) extras[place] = {};
+  Extras& own = extras[place];
+  own.is_new = false;
+  if (own.data.state == data::Mark::State::live) own.data = data::accepted(own.data);
+  return note({model::VolumeNews::Kind::made, {.name = place.name, .node = place.node}});
 }
 
 Status Machines::remove(const Place& place, bool keeps_files) {
-  const model::VolumeNews news{model::VolumeNews::Kind::removed,
-                               {.name = place.name, .node = place.node}};
-  SKEP_TRY(world_->ask(requests::note_volume, news));
+  SKEP_TRY(note({model::VolumeNews::Kind::removed, {.name = place.name, .node = place.node}}));
   if (!keeps_files) disks.erase(place);
   return {};
 }
 
-backup::Outcome Machines::read(const backup::Step& step, const Fails& fails) {
-  using Kind = backup::Outcome::Kind;
-  if (!step.obstacle.empty()) return {.why = step.obstacle};
-  if (!step.reader) return {Kind::absent};
-  if (store::is_silent(view(), step.reader) || fails(step.item.name)) return {.why = "it broke"};
-  const Place place{is_really_shared(step.item.driver) ? model::NodeId() : step.reader,
-                    step.item.name};
-  if (!disks.contains(place) && !step.is_mounted_anew) return {Kind::absent};
-  const std::string snapshot = std::to_string(snapshots_.size());
-  snapshots_[snapshot] = disks.contains(place) ? disks[place] : Tokens();
-  return {Kind::saved,
-          {.snapshot = snapshot,
-           .file = "/tar",
-           .time = world_->now(),
-           .dumped_at = step.commands.empty() ? model::WallTime() : world_->now()}};
-}
-
-const StoredBackup& Machines::back_up(const Fails& fails) {
-  const backup::SavePlan plan = backup::plan_backup(view());
-  backup::Outcomes outcomes;
-  for (const backup::Moment& moment : plan.moments) {
-    for (const backup::Step& step : moment.steps) {
-      const backup::Outcome& outcome = outcomes[step.item.key()] = read(step, fails);
-      const model::VolumeNews gone{model::VolumeNews::Kind::gone,
-                                   {.name = step.item.name, .node = step.item.node}};
-      if (outcome.kind == backup::Outcome::Kind::absent && step.item.node)
-        must(world_->ask(requests::note_volume, gone));
-    }
-  }
-  const bool has_previous = !backups.empty() &&
-                            backups.back().state->cluster()->id == view().cluster()->id &&
-                            backup::needs_previous(plan, outcomes);
-  backup::Manifest manifest = backup::make_manifest(
-      plan, outcomes, has_previous ? backups.back().manifest : backup::Manifest());
-  must(backup::validate(manifest));
-  backups.push_back({std::move(manifest), world_->store().snapshot()});
-  return backups.back();
-}
-
-Place Machines::place_of(const backup::Target& target) {
-  return {is_really_shared(target.driver) ? model::NodeId() : target.node, target.name};
-}
-
-Result<backup::RestorePlan> Machines::restore(const StoredBackup& from, backup::RestoreWish wish,
-                                              const Fails& fails) {
-  test::World& world = *world_;
-  const backup::Restore inputs{*from.state, from.manifest, view(), wish, world.now()};
-  SKEP_TRY_ASSIGN(backup::RestorePlan plan, backup::plan_restore(inputs, world.ids()));
-  std::set<std::pair<model::NodeId, std::string>> users;
-  for (const backup::Target& target : plan.targets) {
-    users.emplace(target.node, target.name);
-    for (const model::NodeId node : target.other_nodes) users.emplace(node, target.name);
-  }
-  if (view().first<model::VolumeLease>([](const auto&) { return true; }))
-    return fail(ErrorKind::conflict, "a switch has a lease, which may be of the same volume");
-  std::vector<model::VolumeLeaseId> leases;
-  for (const auto& [node, name] : users) {
-    const model::VolumeLease wanted{.volumes = {name}, .node = node, .stops_users = true};
-    leases.push_back(world.ask(planner::lease_volumes, wanted, world.ids(), world.now()).value());
-  }
-  const std::vector<backup::Target> targets = plan.targets;
-  for (const backup::Target& target : targets) {
-    const backup::Entry& entry = from.manifest.entries[target.entry];
-    if (fails(target.name) || is_copy(place_of(target))) {
-      wish.failed.push_back(target.entry);
-      continue;
-    }
-    if (!disks.contains(place_of(target)))
-      extras[place_of(target)] = {.can_send = target.driver.name == model::kSnapshotVolumeDriver};
-    extras[place_of(target)].is_new = false;
-    extras[place_of(target)].mark.role = model::VolumeMark::Role::live;
-    disks[place_of(target)] = tokens_of(entry);
-    model::VolumeNews filled{model::VolumeNews::Kind::filled,
-                             {.name = target.name, .node = target.node, .labels = target.labels}};
-    if (target.driver != model::VolumeDriverConfig()) filled.record.driver = target.driver;
-    must(world.ask(requests::note_volume, filled));
-  }
-  SKEP_TRY_ASSIGN(plan, backup::plan_restore(inputs, world.ids()));
-  const auto is_same = [](const backup::Target& a, const backup::Target& b) {
-    return a.entry == b.entry && a.name == b.name && a.node == b.node;
-  };
-  SKEP_ASSERT(std::ranges::equal(targets, plan.targets, is_same), "filling changes no target");
-  for (const auto& [id, node] : plan.nodes)
-    must(world.ask(requests::update_node, id, node.meta.version, node.spec));
-  for (const auto& one : plan.features)
-    must(world.ask(model::apply_feature_request, one, world.ids(), world.now()));
-  for (const auto& one : plan.records) must(world.ask(requests::note_volume, one));
-  for (const auto& one : plan.claims) must(world.ask(requests::claim_volume, one));
-  for (const auto& one : plan.stacks) must(world.ask(requests::change_stack, one, world.ids()));
-  for (const auto& one : plan.evictions) {
-    const auto id = world.ask(planner::lease_volumes, one, world.ids(), world.now());
-    must(world.ask(planner::end_volume_lease, id.value(), model::NodeId()));
-  }
-  for (const auto id : leases) must(world.ask(planner::end_volume_lease, id, model::NodeId()));
-  for (const uint64_t entry : wish.failed)
-    plan.leave_out(from.manifest.entries[entry].item.title() + ": it broke");
-  return plan;
+void Machines::remove_on_node(const Place& place) {
+  removed_[place] = extras[place].data.id;
+  disks.erase(place);
+  describe(place.node);
 }
 
 }  // namespace skep::sim

@@ -4,7 +4,7 @@
 
 #include <fmt/core.h>
 
-#include "core/planner/volumes/leases.hpp"
+#include "core/data/operations.hpp"
 #include "features/standby/rules/requests.hpp"
 
 namespace skep::sim {
@@ -24,10 +24,8 @@ StandbyFailure failure_at(model::NodeId node, const std::string& text) {
 
 Status Standbys::write(const model::StandbyChange& change) {
   test::World& world = machines_.world();
-  const model::FeatureRequest request = standby::request_for(change);
-  store::Draft trial(world.store());  // World would commit half of a request that fails
-  SKEP_TRY(model::apply_feature_request(trial, request, world.ids(), world.now()));
-  return world.ask(model::apply_feature_request, request, world.ids(), world.now());
+  return machines_.write(model::apply_feature_request, standby::request_for(change), world.ids(),
+                         world.now());
 }
 
 Status Standbys::wish(const standby::Set& set, model::NodeId to) {
@@ -81,8 +79,8 @@ bool Standbys::advance(Run& run) {
   if (action.kind == Action::Kind::await_stop) {
     machines_.obey();
     const store::Row<model::Standby> row = machines_.view().get(run.job.begin.rows.front().id);
-    const store::Row<model::VolumeLease> lease = row ? machines_.view().get(row->lease) : nullptr;
-    if (!lease || !planner::lease_wait_reason(machines_.view(), *lease).empty())
+    const store::Row<model::Operation> lease = row ? machines_.view().get(row->lease) : nullptr;
+    if (!lease || !data::wait_reason(machines_.view(), *lease).empty())
       failure = failure_at(action.node, "its tasks haven't stopped");
   } else {
     failure = attempt(action, run.job.begin.node);
@@ -110,7 +108,7 @@ StandbyFailure Standbys::attempt(const Action& action, model::NodeId other) {
   for (const model::NodeId node : {action.node, is_order ? action.node : other}) {
     if (!standby::is_up(machines_.view(), node)) return failure_at(node, "it is down");
   }
-  const Fault fault = next_fault();
+  const Fault fault = machines_.next_fault();
   StandbyFailure failure;
   if (fault == Fault::late) late_.emplace_back(action, other);
   if (fault != Fault::lost && fault != Fault::late && (is_order || fault != Fault::crash))
@@ -129,6 +127,8 @@ StandbyFailure Standbys::obey(const Action& action, Fault fault) {
     if (!machines_.disks.contains(place)) continue;
     const Machines::Extras& extras = machines_.extras[place];
     seen = {true, extras.can_send, machines_.is_mounted(place), extras.mark};
+    seen.is_upload =
+        one.replaces_upload && extras.mark.standby.empty() && machines_.is_spare(place);
     for (const auto& snapshot : extras.snapshots) seen.snapshots.push_back(snapshot.first);
   }
   auto steps = standby::steps_for(action.order, found, machines_.world().now());
@@ -139,26 +139,35 @@ StandbyFailure Standbys::obey(const Action& action, Fault fault) {
   for (const standby::Step& step : *steps) {
     if (machines_.disks.contains({action.node, step.clone}))
       return failure_at(action.node, "the spare's name is taken");
-    take_step(action.node, step);
+    if (step.kind == standby::Step::Kind::take && !machines_.check_room(action.node))
+      return failure_at(action.node, "its disk is full");
+    take_step(action, step);
   }
   return {};
 }
 
-void Standbys::take_step(model::NodeId node, const standby::Step& step) {
+void Standbys::take_step(const Action& action, const standby::Step& step) {
   using Kind = standby::Step::Kind;
+  const model::NodeId node = action.node;
   const Place place{node, step.volume};
   Machines::Extras& extras = machines_.extras[place];
   const bool makes_copy =
       step.kind == Kind::mark && step.mark.role == model::VolumeMark::Role::copy;
-  if (makes_copy || step.kind == Kind::revert || step.kind == Kind::discard) on_overwrite(place);
+  if (makes_copy || step.kind == Kind::revert || step.kind == Kind::discard)
+    machines_.on_overwrite(place);
   if (makes_copy || step.kind == Kind::create)
     machines_.disks[place] = {};  // its own files no longer count
   switch (step.kind) {
     case Kind::create:
-      extras = {.can_send = true, .mark = step.mark};
+      extras = {.can_send = true,
+                .labels = std::ranges::find(action.order.volumes, step.volume,
+                                            &standby::Order::Volume::name)
+                              ->labels,
+                .mark = step.mark};
       break;
     case Kind::mark:
       extras.mark = step.mark;
+      if (makes_copy) extras.data = {};
       break;
     case Kind::take:
       extras.snapshots.emplace(step.snapshot, machines_.disks.at(place));
@@ -171,6 +180,7 @@ void Standbys::take_step(model::NodeId node, const standby::Step& step) {
       break;
     case Kind::clone:
       machines_.disks[{node, step.clone}] = extras.snapshots.at(step.snapshot);
+      machines_.extras[{node, step.clone}] = {.can_send = true};
       trace("keeps a spare of " + step.volume);
       break;
     case Kind::discard:
@@ -194,6 +204,7 @@ StandbyFailure Standbys::transfer(const Action& action, model::NodeId to) {
         own.contains(snapshot) != (end == standby::End::sender))
       return failure_at(node, "its snapshots don't fit");
   }
+  if (!machines_.check_room(to)) return failure_at(to, "its disk is full");
   auto& sent = machines_.extras[{action.node, wanted.name}].snapshots;
   auto& received = machines_.extras[{to, wanted.name}].snapshots;
   SKEP_ASSERT(wanted.base == 0 || sent.at(base) == received.at(base),

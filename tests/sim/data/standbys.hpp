@@ -27,20 +27,9 @@ class Standbys {
   // Begins a promotion, which step() carries out.
   Status promote(const standby::Set& set);
 
-  enum class Fault : uint8_t {
-    none,
-    lost,       // the request doesn't arrive
-    late,       // it arrives with resume()
-    crash,      // the node dies halfway
-    no_answer,  // the node does it all, but the job fails
-  };
-  // Asked for each order and transfer.
-  std::function<Fault()> next_fault = [] { return Fault::none; };
   // Chooses after how many of its steps an order crashes.
   std::function<size_t(size_t steps)> steps_before_crash = [](size_t steps) { return steps / 2; };
   std::function<void(const std::string&)> trace = [](const std::string&) {};
-  // Called before the files of a volume are replaced or deleted.
-  std::function<void(const Place&)> on_overwrite = [](const Place&) {};
   // Called when a switch or a promotion has taken effect. `before` is the set on its old node.
   std::function<void(const standby::Set& before, const model::StandbyChange& job)> on_hand_over;
 
@@ -60,7 +49,7 @@ class Standbys {
   model::StandbyFailure attempt(const standby::Action& action, model::NodeId other);
   model::StandbyFailure obey(const standby::Action& action, Fault fault);
   model::StandbyFailure transfer(const standby::Action& action, model::NodeId to);
-  void take_step(model::NodeId node, const standby::Step& step);
+  void take_step(const standby::Action& action, const standby::Step& step);
 
   Machines& machines_;
   std::list<Run> running_, stalled_;

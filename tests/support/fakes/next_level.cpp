@@ -6,7 +6,7 @@
 namespace skep::model {
 namespace {
 
-constexpr FeatureLevel kNextLevel{static_cast<uint32_t>(FeatureLevel::base) + 1};
+constexpr FeatureLevel kNextLevel{static_cast<uint32_t>(FeatureLevel::data_ids) + 1};
 constexpr NewSetting kNextSettings[] = {
     {"the label next-level", kNextLevel, NewSetting::ReadBy::all_nodes,
      [](const ServiceSpec& spec) { return spec.labels.contains("next-level"); }}};
@@ -17,7 +17,8 @@ constinit const FeatureLevel kNewestFeatureLevel = kNextLevel;
 constinit const std::span<const NewSetting> kNewSettings = kNextSettings;
 
 std::string_view first_version(FeatureLevel level) {
-  return level == kNextLevel ? "1.1" : "1.0";
+  if (level == kNextLevel) return "1.2";
+  return level == FeatureLevel::base ? "1.0" : "1.1";
 }
 
 }  // namespace skep::model

@@ -13,7 +13,7 @@ from traffic import node_number
 
 class Project:
     def __init__(self, folder):
-        self.folder, self.services = folder, {}
+        self.folder, self.services, self.volumes = folder, {}, {}
         self.name = folder.name.replace("_", "")[4:].lower()
 
     def write(self, name, text="", mode=0o644):
@@ -29,7 +29,7 @@ class Project:
                                "deploy": {"update_config": {"monitor": "100ms"}, **placement}, **keys}
 
     def deploy(self, flags="", **options):
-        self.write("compose.yaml", json.dumps({"services": self.services}))
+        self.write("compose.yaml", json.dumps({"services": self.services, "volumes": self.volumes}))
         return node1.skep(f"stack deploy {flags}", self.name, cwd=self.folder, stderr=subprocess.STDOUT, **options)
 
     def node_of(self, service):

@@ -66,6 +66,10 @@ class Request(http.server.BaseHTTPRequestHandler):
         else:
             self.refuse(404, "NoSuchKey")
 
+    def do_DELETE(self):
+        self.server.objects.pop(self.key(), None)
+        self.answer(204)
+
     def do_HEAD(self):
         self.do_GET()
 

@@ -2,15 +2,17 @@
 
 SPDX-License-Identifier: Apache-2.0
 """
+import contextlib
 import fcntl
 import hashlib
 import os
+import sqlite3
 import stat
 import struct
 import subprocess
 from pathlib import Path
 
-from harness import PREFIX, SKEP, Matching, Node, eventually, folder, node1, run
+from harness import POLL_S, PREFIX, SKEP, Matching, Node, eventually, folder, node1, run, run_in
 from traffic import IMAGES, converged, replicas
 
 ARCHIVE = node1.folder / "scratch.tar.zst"
@@ -104,6 +106,43 @@ def path_of(volume, node):
 def new_volume(name, node, options=""):
     Node(node).skep(f"volume create {options} {name}")
     return path_of(name, node)
+
+
+def filled_volume(name, node, megabytes):
+    root = new_volume(name, node)
+    (root / "file").write_bytes(os.urandom(megabytes << 20))
+    return root
+
+
+def volumes_folder(node):
+    return Path(folder(node), "data/plugins/volume-local/volumes")
+
+
+def staging_of(volume, node):
+    """Waits until a restore has begun to write, and returns its staging folder."""
+    pattern = f"{volume}/_data/.skep-restore-*/new/file"
+    return eventually(lambda: list(volumes_folder(node).glob(pattern)), every_s=POLL_S)[0].parents[1]
+
+
+@contextlib.contextmanager
+def slow_link(node):
+    """Within `with`, the node sends 2 MB a second, so that a copy can be caught in its middle."""
+    run_in(node.namespace, "tc qdisc add dev eth0 root tbf rate 16mbit burst 32k latency 100ms")
+    try:
+        yield
+    finally:
+        if os.path.exists(node.namespace):  # a crash takes it away
+            run_in(node.namespace, "tc qdisc del dev eth0 root")
+
+
+def in_database(node, statement):
+    """Runs SQL in the node's agent.db while its skepd is stopped, and returns the rows."""
+    node.stop_skepd()
+    with contextlib.closing(sqlite3.connect(node.folder / "data/agent.db")) as database, database:
+        rows = database.execute(statement).fetchall()
+    node.playground("start")
+    eventually(lambda: node1.skep(f"--node {node} volume ls"))
+    return rows
 
 
 def start(command, node=1, **streams):

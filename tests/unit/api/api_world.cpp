@@ -190,7 +190,8 @@ class FakeCopies final : public agent::VolumeCopies {
   asio::awaitable<Result<std::string>> why_taken(std::string) override {
     co_return fail(not_here());
   }
-  asio::awaitable<Status> set_spare(std::string, bool) override { co_return fail(not_here()); }
+  asio::awaitable<Status> mark(std::string, data::Order) override { co_return fail(not_here()); }
+  asio::awaitable<Status> remove(std::string, data::Order) override { co_return fail(not_here()); }
 };
 
 class FakeAccess final : public agent::ContainerAccess {

@@ -5,12 +5,12 @@
 
 #include <catch2/catch.hpp>
 
+#include "core/data/early.hpp"
+#include "core/data/where.hpp"
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/transaction.pb.h"
-#include "core/store/early_volumes.hpp"
 #include "core/store/split.hpp"
 #include "core/store/transaction_codec.hpp"
-#include "core/store/volume_records.hpp"
 
 namespace skep::store {
 namespace {
@@ -102,15 +102,16 @@ TEST_CASE("early rows are completed although each leader dies after one raft ent
                    upsert(model::Node{.id = node})};
   for (uint64_t slot = 1; slot <= kVolumes; ++slot) {
     const std::string volume = "data" + std::to_string(slot);
-    early.changes.push_back(upsert(model::VolumeClaim{{{4, slot}}, {}, "db", slot, volume, node}));
+    early.changes.push_back(
+        upsert(model::VolumeClaim{{{4, slot}}, {}, "db", slot, volume, {}, {node}}));
   }
   Store store;
   store.apply(1, early);
   for (uint64_t recorded = 0; recorded <= kVolumes; ++recorded) {
-    REQUIRE(is_early(store));
-    CHECK(records_on(store, node).size() == recorded);
+    REQUIRE(data::is_early(store));
+    CHECK(data::on(store, node).size() == recorded);
     Draft draft(store);
-    complete_early_rows(draft);
+    data::complete_early_rows(draft);
     store.apply(recorded + 2, split(draft, {}, /*bytes_max=*/1).at(0).transaction);
   }
   CHECK(store.cluster()->feature_level == model::FeatureLevel::base);

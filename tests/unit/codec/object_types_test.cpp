@@ -130,7 +130,7 @@ TEST_CASE("the samples leave no field of a message unset") {
   sample_is_full<proto::Config>(samples::config());
 }
 
-TEST_CASE("a cluster volume and a hold round-trip, and an unknown state is refused") {
+TEST_CASE("a cluster volume round-trips, and an unknown state is refused") {
   using namespace skep::model;
   const VolumeFailure failure{"down", 2, true};
   const VolumeAttachment attachment{{{3, 4}},
@@ -176,14 +176,34 @@ TEST_CASE("a cluster volume and a hold round-trip, and an unknown state is refus
                              "7"};
   survives<proto::ClusterVolume>(volume);
   sample_is_full<proto::ClusterVolume>(volume);
-  const VolumeLease hold{{{1, 2}}, volume.meta, {"data"}, {{3, 4}},  "a move",
-                         true,     true,        {9},      volume.id, true};
-  survives<proto::VolumeLease>(hold);
-  sample_is_full<proto::VolumeLease>(hold);
   proto::ClusterVolume message;
   codec::encode(volume, &message);
   message.mutable_attachments(0)->set_state(99);
   CHECK(codec::decode(message).error().message == "volume: attachments: state: unknown value 99");
+}
+
+TEST_CASE("an operation round-trips") {
+  using namespace skep::model;
+  const Operation move{{{1, 2}},
+                       samples::task().meta,
+                       {"data"},
+                       {{3, 4}},
+                       "a move",
+                       true,
+                       true,
+                       {9},
+                       {{9, 10}},
+                       true,
+                       Operation::Kind::move,
+                       Operation::Step::ended,
+                       {{5, 6}},
+                       {{{7, 8}}},
+                       2,
+                       1,
+                       "no room",
+                       "a spare stays"};
+  survives<proto::Operation>(move);
+  sample_is_full<proto::Operation>(move);
 }
 
 TEST_CASE("news of a volume round-trips with its record") {
@@ -195,7 +215,7 @@ TEST_CASE("news of a volume round-trips with its record") {
                          "data",
                          {{3, 4}},
                          "node1",
-                         VolumeRecord::State::gone,
+                         Data::State::lost,
                          true,
                          true,
                          true,
@@ -203,7 +223,11 @@ TEST_CASE("news of a volume round-trips with its record") {
                          VolumeDriverConfig{"disk", {{"a", "b"}}},
                          {{"a", "b"}},
                          {mount},
-                         "shop"}};
+                         "shop",
+                         {{{{5, 6}}, "node2", DataCopy::State::spare}},
+                         7,
+                         {8},
+                         {{9, 1}}}};
   survives<proto::VolumeNews>(news);
   sample_is_full<proto::VolumeNews>(news);
 }
@@ -231,7 +255,9 @@ TEST_CASE("a standby and a change of it round-trip") {
                     {{7, 8}},
                     failure,
                     1,
-                    true};
+                    true,
+                    {{9, 1}},
+                    {{{9, 2}}}};
   survives<proto::Standby>(row);
   sample_is_full<proto::Standby>(row);
   const StandbyChange change{StandbyChange::Kind::end,
@@ -245,8 +271,8 @@ TEST_CASE("a standby and a change of it round-trip") {
 }
 
 TEST_CASE("a volume claim round-trips, also before its first move") {
-  model::VolumeClaim claim{{{1, 2}}, samples::task().meta, "db", 1, "data", {{3, 4}}, "b", "a",
-                           {{5, 6}}};
+  model::VolumeClaim claim{{{1, 2}}, samples::task().meta, "db", 1,       "data",
+                           {{7, 8}}, {{{3, 4}}, "b"},      "a",  {{5, 6}}};
   survives<proto::VolumeClaim>(claim);
   sample_is_full<proto::VolumeClaim>(claim);
   claim.moved_task = {};
@@ -284,7 +310,7 @@ TEST_CASE("every mode survives") {
 
 namespace next_version {
 
-constexpr model::FeatureLevel kLevel{11};
+constexpr model::FeatureLevel kLevel{12};
 
 struct Part {
   std::string colour;

@@ -122,6 +122,7 @@ inline model::Node node() {
   n.description.routes = {{{0xc0a80100}, 24}};
   n.description.standalone_ports = {{54, model::PortProtocol::udp}};
   n.description.standalone_volumes = {"data"};
+  n.description.removed_volumes = {{"old", {{1, 2}}}};
   n.description.ports_in_use = {{53, model::PortProtocol::udp}};
   n.description.data_path = n.data_path = {0x0a000008};
   n.description.clear_tunnel = model::TunnelState::probed;
@@ -304,6 +305,8 @@ inline model::Task task() {
   t.returns_to = t.node;
   t.is_first_failure = true;
   t.volume_driver = "volume-btrfs";
+  t.data = {{"data", {{1, 2}}, 3, true, {{4, 5}}}};
+  t.resumes_on = {{6, 7}};
   t.status.unwritten_folders = {"web_conf"};
   t.status.reloaded_version = 2;
   t.status.conditions.set(

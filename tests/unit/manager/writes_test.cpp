@@ -89,9 +89,7 @@ requests::TrustChange sample_trust() {
   return trust;
 }
 
-}  // namespace
-
-TEST_CASE("every write round-trips through the wire format") {
+std::vector<Write> one_of_each_write() {
   const model::ServiceSpec service{.name = "web", .mode = model::Replicated{7}};
   model::ClusterSpec cluster;
   cluster.task_history_limit = 3;
@@ -104,7 +102,7 @@ TEST_CASE("every write round-trips through the wire format") {
   const model::ServiceId service_id{{7, 8}};
   const model::FileSpec config{"nginx.conf", {{"a", "b"}}, std::string("\0worker", 7), ""};
   const model::ConfigId config_id{{9, 10}};
-  const std::vector<Write> writes = {
+  return {
       UpdateCluster{model::ClusterId{{1, 2}}, 40, cluster, trust},
       UpdateNode{id, 41, node},
       RemoveNode{id, true},
@@ -121,12 +119,13 @@ TEST_CASE("every write round-trips through the wire format") {
       RemoveImage{"app:1", true},
       model::VolumeChange{model::VolumeChange::Kind::snapshot, {{1, 2}}, 3, {"data", "rbd"}, "s1"},
       LeaseVolumes{{.volumes = {"data"}, .purpose = "a move", .stops_users = true}},
-      EndVolumeLease{{{1, 2}}, {{3, 4}}},
-      ClaimVolume{{.service = "db", .slot = 1, .volume = "data", .hostname = "node2"}},
+      EndVolumeLease{{{1, 2}}},
+      ClaimVolume{{.service = "db", .slot = 1, .volume = "data", .place = {.hostname = "node2"}}},
       model::StackChange{
           "app", 1, "alice", 2, true, {{.name = "net"}}, {config}, {config}, {service}, {"old"}},
       model::FeatureRequest{"feature", "data"},
       model::VolumeNews{model::VolumeNews::Kind::made, {.name = "data", .node = id}},
+      model::OperationChange{model::OperationChange::Kind::finish, {.failure = "no room"}},
       PromoteCanary{service_id},
       RebalanceService{service_id},
       RunJob{service_id, true},
@@ -139,6 +138,12 @@ TEST_CASE("every write round-trips through the wire format") {
       CreateFile<model::Secret>{config},
       UpdateFile<model::Secret>{{{13, 14}}, 45, config},
       RemoveFile<model::Secret>{{{13, 14}}}};
+}
+
+}  // namespace
+
+TEST_CASE("every write round-trips through the wire format") {
+  const std::vector<Write> writes = one_of_each_write();
   REQUIRE(writes.size() == std::variant_size_v<Write>);
   for (size_t i = 0; i < writes.size(); ++i) {
     CHECK(writes[i].index() == i);
@@ -156,10 +161,10 @@ TEST_CASE("every write round-trips through the wire format") {
   const UpdateCluster& update = std::get<UpdateCluster>(*read);
   CHECK(update.trust.worker_token == "worker");
   CHECK_FALSE(update.trust.manager_token);
-  CHECK(update.trust.rotation == trust.rotation);
+  CHECK(update.trust.rotation == sample_trust().rotation);
   CHECK(update.trust.cross_signed_by == "old root");
   CHECK(update.trust.unlock_key == "SWMKEY-1-k");
-  CHECK(update.spec == cluster);
+  CHECK(update.spec == std::get<UpdateCluster>(writes[0]).spec);
 }
 
 TEST_CASE("an unknown write is refused, not mistaken for another") {

@@ -1,4 +1,4 @@
-skep_suite(planner_test addresses_test.cpp backups_test.cpp data_paths_test.cpp encryption_test.cpp network_drivers_test.cpp
+skep_suite(planner_test addresses_test.cpp backups_test.cpp data_marks_test.cpp data_upgrade_test.cpp data_paths_test.cpp encryption_test.cpp network_drivers_test.cpp
   network_requests_test.cpp file_requests_test.cpp deadlines_test.cpp feature_level_test.cpp
   generic_resources_test.cpp https_proxy_test.cpp image_requests_test.cpp leases_test.cpp lock_test.cpp
   node_claims_test.cpp one_machine_test.cpp modes_test.cpp outages_test.cpp placement_test.cpp planner_test.cpp

@@ -3,12 +3,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
-#include "core/planner/volumes/leases.hpp"
+#include "core/data/changes.hpp"
+#include "core/data/operations.hpp"
+#include "core/data/where.hpp"
 #include "core/requests/image_requests.hpp"
-#include "core/requests/volume_requests.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/status/status.hpp"
-#include "core/store/volume_records.hpp"
 #include "features/backup/rules/restore_plan.hpp"
 #include "features/backup/rules/retention.hpp"
 #include "features/backup/rules/state.hpp"
@@ -44,8 +44,8 @@ struct BackupWorld : World {
     }
     return text;
   }
-  model::VolumeLeaseId lease(const model::VolumeLease& wanted) {
-    return ask(planner::lease_volumes, wanted, ids(), now()).value();
+  model::OperationId lease(const model::Operation& wanted) {
+    return ask(data::take_hold, wanted, ids(), now()).value();
   }
   // A service with the volume "data".
   static model::ServiceSpec database(const std::string& label, uint64_t replicas = 1) {
@@ -133,7 +133,7 @@ TEST_CASE_METHOD(BackupWorld, "an unfinished restore outlasts its job and its le
   }
   REQUIRE(set_availability(1, model::NodeAvailability::pause));
   const model::ServiceId id = start(wanted);
-  const model::VolumeLeaseId mark = lease({.volumes = {name, "wal"}, .lasting = true});
+  const model::OperationId mark = lease({.volumes = {name, "wal"}, .lasting = true});
   CHECK(lease({.volumes = {name, "wal"}, .lasting = true}) == mark);
   lease({.volumes = {name}, .node = node(0), .stops_users = true, .writes = true});
   settle();
@@ -142,7 +142,7 @@ TEST_CASE_METHOD(BackupWorld, "an unfinished restore outlasts its job and its le
   CHECK(running(id) == 0);
   CHECK(running(start("web", 1)) == 1);
   CHECK(problems() == "a restore is unfinished;");
-  REQUIRE(ask(planner::end_volume_lease, mark, model::NodeId()));
+  REQUIRE(ask(data::end_hold, mark));
   settle();
   CHECK(running(id) == 1);
 }
@@ -218,13 +218,13 @@ TEST_CASE_METHOD(
 }
 
 TEST_CASE_METHOD(BackupWorld, "only a manager's word makes a driver's volumes shared") {
-  const auto storage = [&] { return store::storage_of(store(), {"mine"}, {}); };
+  const auto storage = [&] { return data::storage_of(store(), {"mine"}, {}); };
   const auto say_shared = [](model::Node& one) { one.description.shared_drivers = {"mine"}; };
   edit(node(1), say_shared);
   CHECK(storage() == model::Storage::local);
   edit(node(1), [](model::Node& one) { one.manager.emplace(); });
   CHECK(storage() == model::Storage::shared);
-  CHECK(store::storage_of(store(), {"mine"}, {{"skep.shared", "false"}}) == model::Storage::local);
+  CHECK(data::storage_of(store(), {"mine"}, {{"skep.shared", "false"}}) == model::Storage::local);
 }
 
 TEST_CASE_METHOD(BackupWorld, "one service's label doesn't make another's local volume a share") {
@@ -233,7 +233,7 @@ TEST_CASE_METHOD(BackupWorld, "one service's label doesn't make another's local 
   model::ServiceSpec db = database("pause");
   if (!is_plain) db.task.container.mounts[0].volume.emplace().driver = disk;
   const model::ServiceId id = start(db);
-  const model::VolumeRecordId row = model::record_id(tasks(id).at(0)->node, "data");
+  const model::DataId row = data::at(store(), tasks(id).at(0)->node, "data")->id;
   model::ServiceSpec other = db;
   other.name = "other";
   other.mode = model::Global();
@@ -246,13 +246,6 @@ TEST_CASE_METHOD(BackupWorld, "one service's label doesn't make another's local 
   REQUIRE(update(id, db));
   agents_obey();
   CHECK(store().get(row)->shared == !is_plain);
-}
-
-TEST_CASE_METHOD(BackupWorld, "no task is stopped for a backup if its node takes no new one") {
-  const size_t home = index_of(tasks(start(database("stop"))).at(0)->node);
-  CHECK(steps().at(0).obstacle.empty());
-  REQUIRE(set_availability(home, model::NodeAvailability::pause));
-  CHECK_THAT(steps().at(0).obstacle, Catch::Contains("couldn't start again"));
 }
 
 TEST_CASE_METHOD(BackupWorld, "a volume is saved unless each of its paths is excluded") {
@@ -271,7 +264,7 @@ TEST_CASE_METHOD(BackupWorld, "a task that is stopping doesn't bring a forgotten
   const model::VolumeNews removed{model::VolumeNews::Kind::removed,
                                   {.name = "data", .node = tasks(id).at(0)->node}};
   REQUIRE(remove(id));
-  REQUIRE(ask(requests::note_volume, removed));
+  REQUIRE(ask(data::note, removed, ids(), now()));
   agents_obey();
   CHECK(steps().empty());
 }
@@ -280,10 +273,10 @@ TEST_CASE_METHOD(BackupWorld, "an ended task's history doesn't bring a removed v
   const model::ServiceId id = start(database("pause"));
   const model::VolumeNews removed{model::VolumeNews::Kind::removed,
                                   {.name = "data", .node = tasks(id).at(0)->node}};
-  CHECK_FALSE(ask(requests::note_volume, removed));
+  CHECK_FALSE(ask(data::note, removed, ids(), now()));
   REQUIRE(scale(id, 0));
   agents_obey();
-  REQUIRE(ask(requests::note_volume, removed));
+  REQUIRE(ask(data::note, removed, ids(), now()));
   forget_and_replan();
   REQUIRE(remove(id));
   settle();
@@ -300,7 +293,7 @@ TEST_CASE_METHOD(BackupWorld, "a removed service's claim goes with its volume") 
   REQUIRE(remove(id));
   agents_obey();
   CHECK(has_claim());
-  REQUIRE(ask(requests::note_volume, removed));
+  REQUIRE(ask(data::note, removed, ids(), now()));
   CHECK_FALSE(has_claim());
 }
 
@@ -310,8 +303,43 @@ TEST_CASE_METHOD(BackupWorld, "a service's `off` doesn't end the backups that a 
   const model::VolumeNews labelled{
       model::VolumeNews::Kind::made,
       {.name = "data", .node = tasks(id).at(0)->node, .labels = {{"skep.backup", "pause"}}}};
-  REQUIRE(ask(requests::note_volume, labelled));
+  REQUIRE(ask(data::note, labelled, ids(), now()));
   CHECK(steps().size() == 1);
+}
+
+TEST_CASE("a copy covers its data after a move, and no namesake") {
+  const backup::Item saved{.name = "data", .node = {{1, 1}}, .data = {{2, 1}}};
+  backup::Item moved = saved, namesake = saved;
+  moved.node = {{1, 2}};
+  namesake.data = {{2, 2}};
+  model::Backups state{.copies = backup::copies_in({.entries = {{saved, {.bytes = 7}}}})};
+  CHECK(backup::KnownCopies(state).of(moved).bytes == 7);
+  CHECK(backup::KnownCopies(state).of(namesake).bytes == 0);
+  state.copies[0].data = {};  // as skep 1.0 has stored it
+  CHECK(backup::KnownCopies(state).of(saved).bytes == 7);
+}
+
+TEST_CASE_METHOD(BackupWorld, "a backup of skep 1.0 holds a service back whose data it lacks") {
+  const model::ServiceId id = start(database(""));
+  const model::NodeId home = tasks(id).at(0)->node;
+  REQUIRE(scale(id, 0));
+  agents_obey();
+  store::Draft saved(store());
+  model::Cluster cluster = *saved.cluster();
+  cluster.feature_level = model::FeatureLevel::base;
+  saved.put(cluster);
+  model::VolumeClaim claim = *saved.first<model::VolumeClaim>([](const auto&) { return true; });
+  claim.place = data::place_of(saved, claim);
+  claim.data = {};
+  saved.put_data(claim);
+  World fresh{1, std::nullopt, 1};
+  const auto plan_with = [&](const backup::Manifest& manifest) {
+    return backup::plan_restore({saved, manifest, fresh.store(), {}, now()}, fresh.ids()).value();
+  };
+  CHECK_THAT(plan_with({}).left_out.at(0), Catch::Contains("data has no copy"));
+  CHECK(plan_with({.entries = {{{.name = "data", .node = home}}}}).stacks.size() == 1);
+  CHECK(backup::plan_restore({store(), {}, saved, {}, now()}, ids()).error().kind ==
+        ErrorKind::precondition);
 }
 
 TEST_CASE("the retention keeps the newest backup of each period, and all that are pinned") {

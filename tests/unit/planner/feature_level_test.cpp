@@ -14,11 +14,11 @@ using skep::test::World;
 
 namespace {
 
-constexpr FeatureLevel kOld = FeatureLevel::base;
+constexpr FeatureLevel kOld = FeatureLevel::data_ids;
 // Invented: see tests/support/fakes/next_level.cpp.
 const FeatureLevel kNew = model::kNewestFeatureLevel;
 
-// Simulates a cluster created by the first release. Node 0 is already a manager.
+// Simulates a cluster created by this release. Node 0 is already a manager.
 void begin_old(World& world) {
   world.ask([&](store::Draft& draft) {
     model::Cluster cluster = *draft.cluster();
@@ -96,7 +96,7 @@ TEST_CASE("the level rises in the entry that records the last manager's upgrade"
   REQUIRE_FALSE(refused);
   CHECK(refused.error().kind == ErrorKind::precondition);
   CHECK(refused.error().message.starts_with(
-      "this needs all managers to run skep 1.1 or newer; node "));
+      "this needs all managers to run skep 1.2 or newer; node "));
   CHECK(refused.error().message.ends_with(" doesn't yet"));
   const uint64_t before = world.entries();
   runs(world, 2, kNew);  // node 3 is a worker and doesn't count
@@ -112,7 +112,7 @@ TEST_CASE("a refusal names every manager that is too old") {
   runs(world, 0, kOld);
   runs(world, 1, kOld);
   CHECK(requests::needs_level(world.store(), kNew, "this").error().message ==
-        "this needs all managers to run skep 1.1 or newer; node host-0, node host-1 don't yet");
+        "this needs all managers to run skep 1.2 or newer; node host-0, node host-1 don't yet");
 }
 
 TEST_CASE("an old manager that is down holds the level back until it is demoted") {
@@ -133,7 +133,7 @@ TEST_CASE("the level never falls, and a node below it can't become a manager") {
   CHECK(requests::can_manage(world.store(), model::kNewestFeatureLevel, "node b"));
   CHECK(requests::can_manage(world.store(), kOld, "node b").error().message ==
         "node b can't be a manager of this cluster: its skep is too old to read what the managers "
-        "write; upgrade it to 1.1 or newer first");
+        "write; upgrade it to 1.2 or newer first");
 }
 
 TEST_CASE("a new setting waits for the managers' upgrade, and each task for its node's") {
@@ -143,7 +143,7 @@ TEST_CASE("a new setting waits for the managers' upgrade, and each task for its 
   spec.mode = model::Global();
   spec.labels["next-level"] = "yes";
   CHECK(world.add_service(spec).error().message.starts_with(
-      "the label next-level needs all managers to run skep 1.1"));
+      "the label next-level needs all managers to run skep 1.2"));
   runs(world, 0, kNew);
   const model::ServiceId monitor = world.add_service(spec).value();
   CHECK(world.tasks(monitor).at(1)->status.conditions.has(model::ConditionKind::fits_no_node));

@@ -5,6 +5,7 @@
 
 #include <catch2/catch.hpp>
 
+#include "core/data/changes.hpp"
 #include "core/requests/volume_requests.hpp"
 #include "tests/unit/planner/world.hpp"
 
@@ -33,8 +34,9 @@ struct ClaimsWorld : World {
   }
   static Names claims(const store::View& view) {
     Names all;
-    view.each<model::VolumeClaim>(
-        [&](const auto& claim) { all.insert(claim->service + "@" + claim->hostname); });
+    view.each<model::VolumeClaim>([&](const auto& claim) {
+      all.insert(claim->service + "@" + data::place_of(view, *claim).hostname);
+    });
     return all;
   }
 };
@@ -109,8 +111,9 @@ TEST_CASE_METHOD(ClaimsWorld, "only the oldest unused claims are dropped") {
 TEST_CASE_METHOD(ClaimsWorld, "a volume can be claimed by host name, for one machine only") {
   store::Draft draft(store());
   const auto claim_on = [&](const char* hostname) {
-    return message_of(requests::claim_volume(
-        draft, {.service = "db", .slot = 1, .volume = "data", .hostname = hostname}));
+    return message_of(data::claim_at(
+        draft, {.service = "db", .slot = 1, .volume = "data", .place = {.hostname = hostname}},
+        ids(), now()));
   };
   CHECK(claim_on("").ends_with("need 1 to 255 characters each"));
   CHECK(claim_on("node2") == "");
@@ -123,7 +126,7 @@ TEST_CASE_METHOD(ClaimsWorld, "a cluster volume can't be removed during its back
   store::Draft draft(store());
   const model::VolumeId id{{1, 1}};
   draft.put(model::ClusterVolume{.id = id, .state = model::StorageState::ready});
-  draft.put(model::VolumeLease{.id = {{2, 1}}, .purpose = "a backup", .cluster_volume = id});
+  draft.put(model::Operation{.id = {{2, 1}}, .purpose = "a backup", .cluster_volume = id});
   const model::VolumeChange removal{.kind = model::VolumeChange::Kind::remove, .volume = id};
   CHECK_THAT(message_of(requests::change_volume(draft, removal, ids(), now())),
              Catch::EndsWith("it is in use by a backup"));

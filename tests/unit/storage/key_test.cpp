@@ -72,7 +72,9 @@ TEST_CASE_METHOD(FilledDisk, "a log with a missing or foreign key is refused wit
     for (uint64_t bit = 3; bit < disk.content(kKeyPath).size() * 8; bit += 37) {
       disk.flip_bit(kKeyPath, bit);
       INFO(bit);
-      CHECK_THAT(load_failure(disk), Catch::Contains("/d/raft.key is damaged"));
+      const bool is_renumbered = disk.content(kKeyPath).starts_with("skep raft key 5 ");
+      CHECK_THAT(load_failure(disk),
+                 Catch::Contains(is_renumbered ? "has format 5" : "/d/raft.key is damaged"));
       disk.flip_bit(kKeyPath, bit);
     }
     CHECK(load_failure(disk) == "");

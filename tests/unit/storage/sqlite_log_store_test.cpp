@@ -181,7 +181,7 @@ TEST_CASE_METHOD(LogFolder, "a log in the previous format is refused and left un
   }
   const Error error = failure_of(open_sqlite_log_store(path));
   CHECK(error.kind == ErrorKind::unimplemented);
-  CHECK(error.message.starts_with(path + ": the file has format 2, but this skep reads"));
+  CHECK(error.message.starts_with(path + ": the file has format 2, but this skep uses"));
 }
 
 TEST_CASE_METHOD(LogFolder, "a batch that does not follow the log is refused") {

@@ -19,7 +19,7 @@ TEST_CASE("a wait has as long to go after a step of the clock as before") {
   node.status.down_since = kBeforeStep + -20s;
   model::Task task{.id = {{2, 1}}};
   task.start_at = kBeforeStep + 5s;
-  model::VolumeLease hold{.id = {{3, 1}}};
+  model::Operation hold{.id = {{3, 1}}};
   hold.expires_at = kBeforeStep + 30s;
   Store store;
   store.apply(1, {kBeforeStep + -1s, {upsert(node), upsert(task), upsert(hold)}, {}});
@@ -52,18 +52,18 @@ TEST_CASE("a step of the clock keeps the order of times, and leaves old ones alo
   CHECK(step.date(later) == later);
 }
 
-TEST_CASE("rollouts, volume claims and answers keep their age after a step of the clock") {
+TEST_CASE("rollouts, data and answers keep their age after a step of the clock") {
   const model::WallTime to = kBeforeStep + std::chrono::days(GENERATE(-365, 365));
   model::Service service{.id = {{1, 1}}};
   service.rollout.emplace().started_at = kBeforeStep + -20s;
-  const model::VolumeClaim claim{.id = {{2, 1}}};
+  const model::Data data{.id = {{2, 1}}, .since = kBeforeStep + -1s};
   const auto answer = std::make_shared<const AnsweredRequest>(AnsweredRequest{.id = {{3, 1}}});
   Store store;
-  store.apply(1, {kBeforeStep + -1s, {upsert(service), upsert(claim)}, {answer}});
+  store.apply(1, {kBeforeStep + -1s, {upsert(service), upsert(data)}, {answer}});
 
   store.apply(2, Transaction{to, {}, {}, kBeforeStep});
   CHECK(store.get(service.id)->rollout->started_at == to + -20s);
-  CHECK(store.get(claim.id)->meta.created_at == to + -1s);
+  CHECK(store.get(data.id)->since == to + -1s);
   REQUIRE(store.answered(answer->id));
   CHECK(store.answered(answer->id)->at == to + -1s);
 }
