@@ -16,7 +16,7 @@ Action action_on(Action::Kind kind, model::NodeId node, const std::string& name,
       .kind = kind, .node = node, .volume = name, .order = {.state = state, .adopts = true}};
   if (!row) return action;
   action.order = {row->id, row->epoch, state, row->state == model::Data::State::expected,
-                  row->is_removed()};
+                  row->is_deleted()};
   action.driver = row->driver;
   return action;
 }
@@ -52,6 +52,7 @@ std::vector<Action> work_of(const store::View& view, const Operation& operation)
     for (size_t index = 0; index < operation.data.size(); ++index) {
       Action action = action_on(kind, operation.node, operation.volumes[index],
                                 view.get(operation.data[index]), state);
+      action.order.adopts &= kind != Action::Kind::remove;
       actions.push_back(kind == Action::Kind::copy ? towards(view, operation.to, std::move(action))
                                                    : std::move(action));
     }

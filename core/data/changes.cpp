@@ -31,7 +31,16 @@ bool is_needless(const store::View& view, const Data& row) {
   return row.is_removed() || (!view.node(row.node) && (row.unwritten || !is_guarded(view, row)));
 }
 
+// A node that is only down still has data that was given up. Once no replica will come for it, it is a spare.
+bool has_left_a_spare(const store::View& view, const Data& row) {
+  const store::Row<model::Node> node = view.node(row.node);
+  return row.given_up && node && !node->has_left() && store::is_silent(view, row.node) &&
+         !row.shared && !row.unwritten && !model::names_a_bind(row.name) &&
+         copy_on(row, row.node) == nullptr && !is_claimed(view, row.id);
+}
+
 void save(store::Draft& draft, Data row) {
+  if (has_left_a_spare(draft, row)) row.copies.push_back({row.node, row.hostname});
   if (is_needless(draft, row)) {
     draft.erase_data(row.id);
   } else {
@@ -81,6 +90,7 @@ void arrive(store::Draft& draft, Data row, model::WallTime now) {
   const Data place{.id = row.id, .name = row.name, .node = row.node};
   row.since = now;
   row.heir = {};
+  row.given_up = false;
   std::erase_if(row.copies, [&](const model::DataCopy& one) { return one.node == place.node; });
   draft.put_data(std::move(row));
   for (const DataRow& other : draft.tagged<Data>(store::place_tag(place.node, place.name))) {
@@ -110,7 +120,7 @@ void drop_other_copies(store::Draft& draft, const Data& row, model::NodeId node)
 void settle_on(store::Draft& draft, Data row, const model::Node& node, model::WallTime now) {
   if (const DataRow other = at(draft, node.id, row.name)) {
     pass_claims(draft, other->id, row.id);
-    remove(draft, other->id);
+    give_up(draft, other->id);
   }
   drop_other_copies(draft, row, node.id);
   row.node = node.id;
@@ -211,7 +221,8 @@ void follow_use(store::Draft& draft, const Task& task, Start start, const Data& 
   if (!stored && !may_add_row(draft, task, start, assigned, given)) return;
   Data row = stored ? *stored : assigned;
   // The labels that a removed service had last are more recent than its tasks'.
-  if (task.wanted()) row.owner = owner_under(row, *spec, !assigned.owner.empty());
+  if (task.wanted())
+    row.owner = owner_under(row, *spec, !assigned.owner.empty(), has_used_volumes(task));
   if (stored && draft.service(task.service)) row = merged(draft, row, assigned);
   if (has_used_volumes(task)) row = started(draft, std::move(row), assigned, task, start);
   if (stored) {
@@ -247,6 +258,20 @@ void release_from_lasting_holds(store::Draft& draft, const std::string& name) {
   }
 }
 
+void end_main_copy(store::Draft& draft, DataId id, bool is_given_up) {
+  const DataRow before = draft.get(id);
+  edit(draft, id, [&](Data& row) {
+    row.state = State::removed;
+    row.given_up = is_given_up;
+    row.mounts.clear();
+  });
+  if (before) release_from_lasting_holds(draft, before->name);
+  // A removed service's claim would make its next deploy wait for data that is no more.
+  for (const ClaimRow& claim : claims_on(draft, id)) {
+    if (!draft.service_by_name(claim->service)) release(draft, claim->id);
+  }
+}
+
 // --- news
 
 Status note_removal(store::Draft& draft, const Data& told) {
@@ -266,7 +291,8 @@ Status note_removal(store::Draft& draft, const Data& told) {
     edit(draft, row->id, [](Data& one) { one.state = State::live; });  // only the loss is accepted
     return {};
   }
-  remove(draft, row->id);
+  const bool is_out_of_reach = is_lost(draft, *row) || store::is_silent(draft, row->node);
+  is_out_of_reach ? give_up(draft, row->id) : remove(draft, row->id);
   return {};
 }
 
@@ -337,7 +363,7 @@ std::vector<model::DataUse> place(store::Draft& draft, const Task& task, model::
     const DataRow leftover = with_copy_at(draft, task.node, name);
     if (!row || row->shared) return;
     uses.push_back({name, row->id, row->epoch, row->state != State::expected,
-                    leftover && leftover->is_removed() ? leftover->id : DataId()});
+                    leftover && leftover->is_deleted() ? leftover->id : DataId()});
   };
   for (const Data& assigned : declared_by(draft, task, *spec)) add(assigned.name, &assigned);
   for (const std::string& name : task.expected_volumes) add(model::data_name(name), nullptr);
@@ -364,7 +390,8 @@ void follow_service(store::Draft& draft, const model::ServiceSpec& before,
       const bool is_declared =
           own != nullptr && own->volume && model::stack_name(own->volume->labels) == after.owner;
       if (own != nullptr || mount->source.empty())
-        row.owner = owner_under(row, after, is_declared || mount->source.empty());
+        row.owner =
+            owner_under(row, after, is_declared || mount->source.empty(), /*is_admitted=*/false);
     });
   }
 }
@@ -507,6 +534,11 @@ void drop_copy(store::Draft& draft, DataId id, model::NodeId node) {
 void hand_over(store::Draft& draft, DataId id, const model::Node& to, Left left,
                model::WallTime now) {
   Data row = *draft.get(id);
+  // Replicas whose own data was removed there have no right to this.
+  for (const DataRow& other : draft.tagged<Data>(store::place_tag(to.id, row.name))) {
+    if (other->id == id || !other->is_removed()) continue;
+    for (const ClaimRow& claim : claims_on(draft, other->id)) release(draft, claim->id);
+  }
   note_move(draft, id, row.hostname);
   if (left == Left::spare) row.copies.push_back({row.node, row.hostname});
   row.epoch = next_epoch(row, now);
@@ -523,16 +555,11 @@ void redirect(store::Draft& draft, DataId from, DataId to) {
 }
 
 void remove(store::Draft& draft, DataId id) {
-  const DataRow before = draft.get(id);
-  edit(draft, id, [](Data& row) {
-    row.state = State::removed;
-    row.mounts.clear();
-  });
-  if (before) release_from_lasting_holds(draft, before->name);
-  // A removed service's claim would make its next deploy wait for data that is no more.
-  for (const ClaimRow& claim : claims_on(draft, id)) {
-    if (!draft.service_by_name(claim->service)) release(draft, claim->id);
-  }
+  end_main_copy(draft, id, /*is_given_up=*/false);
+}
+
+void give_up(store::Draft& draft, DataId id) {
+  end_main_copy(draft, id, /*is_given_up=*/true);
 }
 
 // --- the rows of skep 1.0

@@ -71,9 +71,11 @@ void hand_over(store::Draft& draft, model::DataId id, const model::Node& to, Lef
                model::WallTime now);
 // Gives the replicas of `from` the data `to` in its place.
 void redirect(store::Draft& draft, model::DataId from, model::DataId to);
-// The main copy is deleted or given up. A claim of a service that exists stays, and keeps its replica on that
-// node, where it gets new data.
+// The main copy is deleted, so the spares may go too. A claim of a service that exists stays, and keeps its
+// replica on that node, where it gets new data.
 void remove(store::Draft& draft, model::DataId id);
+// Like remove(), but the managers only do without the data. Its spares stay until a person deletes them.
+void give_up(store::Draft& draft, model::DataId id);
 
 // --- the rows of skep 1.0
 

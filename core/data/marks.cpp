@@ -117,7 +117,10 @@ Result<bool> may_overwrite(const std::string& name, const Mark& found, const Ord
 Status check_removal(const std::string& name, const Mark& found, const Order& order) {
   if (!may_be(found, order.id)) return is_other_data(name);
   SKEP_TRY(check_current(name, found, order));
-  if (order.state == Mark::State::live || found.state != Mark::State::live) return {};
+  // Files without this very mark may have come after the order, which is then a late one.
+  if (order.state == Mark::State::live)
+    return found.id == order.id && found.epoch == order.epoch ? Status() : is_other_data(name);
+  if (found.state != Mark::State::live) return {};
   if (order.is_removed && found.id == order.id) return {};  // as after a redirect
   return fail(ErrorKind::conflict, "volume " + name + " is no longer a spare copy there");
 }

@@ -65,7 +65,7 @@ Result<Mark> obey(const std::string& name, const Mark& found, const Order& order
 Result<bool> may_overwrite(const std::string& name, const Mark& found, const Order& order);
 
 // Checks that the volume is the copy that the leader means to delete: the main one of `order.id` if the
-// order says `live`, and otherwise a spare. Errors: conflict.
+// order says `live`, and otherwise a spare. The main one must have been marked by the same order. Errors: conflict.
 Status check_removal(const std::string& name, const Mark& found, const Order& order);
 
 // The mark after a person has filled the volume, or asked for it as it is: any task may take it as its own.

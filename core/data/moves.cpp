@@ -40,20 +40,20 @@ std::vector<std::string> companions_of(const store::View& view, const VolumeClai
 }
 
 // An unwritten project folder has no claims. Its replicas must come along all the same, or they would be left
-// with a spare that they can't mount. So this adds the claims that they would have. `row` may be null.
-void add_unwritten_claims(const store::View& view, const DataRow& row, Claims& claims) {
-  if (!row || !row->unwritten) return;
+// with a spare that they can't mount. So this adds the claims that they would have.
+void add_unwritten_claims(const store::View& view, const model::Data& row, Claims& claims) {
+  if (!row.unwritten) return;
   const auto add = [&](const std::string& service, uint64_t slot) {
     const model::VolumeClaimId id =
-        model::claim_id({.service_name = service, .slot = slot}, row->name);
+        model::claim_id({.service_name = service, .slot = slot}, row.name);
     if (slot > 0 && !view.get(id))
       claims.push_back(
-          std::make_shared<VolumeClaim>(VolumeClaim{id, {}, service, slot, row->name, row->id}));
+          std::make_shared<VolumeClaim>(VolumeClaim{id, {}, service, slot, row.name, row.id}));
   };
-  for (const model::ServiceMount& mount : row->mounts) {
+  for (const model::ServiceMount& mount : row.mounts) {
     if (is_still_mounted(view, mount)) add(mount.service, mount.slot);
   }
-  for (const store::Row<Task>& task : tasks_using(view, *row))
+  for (const store::Row<Task>& task : tasks_using(view, row))
     add(task->service_name, task->slot.number);
 }
 
@@ -143,7 +143,11 @@ Result<std::vector<std::string>> volumes_to_move(const store::View& view, const 
   Claims claims;
   for (const DataRow& row : sought_on(view, from))
     std::ranges::copy(claims_on(view, row->id), std::back_inserter(claims));
-  add_unwritten_claims(view, at(view, from, name), claims);
+  // Another unwritten folder may stay behind, unless a copy on the target would keep its replica from there.
+  for (const DataRow& row : on(view, from)) {
+    if (row->name == name || copies_in_the_way(view, row->name).contains(to))
+      add_unwritten_claims(view, *row, claims);
+  }
   std::vector<std::string> names = {name};
   SKEP_TRY(add_volumes_of_group(view, claims, target, names));
   for (size_t next = 0; next < names.size(); ++next) {
@@ -175,7 +179,12 @@ Result<std::vector<std::string>> volumes_to_move(const store::View& view, const 
 
 std::vector<DataRow> sought_on(const store::View& view, model::NodeId node) {
   std::vector<DataRow> rows = view.tagged<model::Data>(store::data_node_tag(node));
-  std::erase_if(rows, [&](const DataRow& row) { return row->node != node && row->heir != node; });
+  std::erase_if(rows, [&](const DataRow& row) {
+    if (row->node == node) return false;
+    // What a service has made on an heir doesn't stand for the lost data.
+    const DataRow own = at(view, node, row->name);
+    return row->heir != node || (own && !own->mounts.empty());
+  });
   std::ranges::stable_sort(rows, {}, [&](const DataRow& row) {
     return std::tuple(row->node != node, row->is_removed(), row->name);
   });

@@ -48,6 +48,14 @@ Status check_room(const store::View& view, const Operation& operation, const std
                   fmt::format("{} has its own volume {} on {}; choose another node",
                               model::task_name(*task), name, target));
   }
+  for (const ClaimRow& claim : claims_on(view, there->id)) {
+    if (is_current(view, *claim) &&
+        !model::shares_volumes(*view.spec_of(*view.service_by_name(claim->service))))
+      return fail(
+          ErrorKind::conflict,
+          fmt::format("{}.{} has its own volume {} on {}; remove that, or choose another node",
+                      claim->service, claim->slot, name, target));
+  }
   return {};
 }
 
@@ -81,6 +89,7 @@ class Steps {
       enter(Operation::Step::ended);
     } else if (is(Operation::Kind::remove)) {
       operation_.purpose = "its removal";
+      if (has_only_spares) remove(draft_, first->id);
       has_only_spares ? settle() : enter(Operation::Step::stopping);
     } else {
       if (is(Operation::Kind::convert)) operation_.purpose = "a conversion";
@@ -233,7 +242,7 @@ class Steps {
       // The person who has named an heir takes its files for the lost data.
       if (const DataRow moving = at(draft_, operation_.node, row->name)) {
         redirect(draft_, row->id, moving->id);
-        remove(draft_, row->id);
+        data::give_up(draft_, row->id);
       }
       for (const ClaimRow& claim : claims_on(draft_, row->id)) release(draft_, claim->id);
     }
@@ -257,7 +266,7 @@ class Steps {
         continue;
       }
       redirect(draft_, row->id, adopt(draft_, *target, row->name, ids_, now_));
-      if (is_given_up) remove(draft_, row->id);
+      if (is_given_up) data::give_up(draft_, row->id);
     }
   }
 

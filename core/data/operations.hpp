@@ -47,7 +47,9 @@ struct Action {
     copy,  // fills and verifies the volume on `to`, as a spare; see data::may_overwrite()
     check_convert,  // says whether there is room; does nothing if the volume has that driver already
     convert,        // does nothing then either
-    remove,         // after data::check_removal(); a volume that is missing counts as removed
+    // After data::check_removal(), for which a main copy is marked first. A volume that is missing counts as
+    // removed.
+    remove,
   };
   Kind kind = Kind::mark;
   model::NodeId node{};

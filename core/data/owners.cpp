@@ -95,12 +95,14 @@ std::vector<store::Row<model::Service>> services_using(const store::View& view,
   return services;
 }
 
-std::string owner_under(const model::Data& data, const model::ServiceSpec& spec, bool is_declared) {
+std::string owner_under(const model::Data& data, const model::ServiceSpec& spec, bool is_declared,
+                        bool is_admitted) {
   if (!is_declared) return data.owner == spec.owner ? "" : data.owner;
   // A scoped user must not gain a volume by naming it, unless an administrator has restored it for that stack.
-  const bool is_free =
-      data.owner.empty() && model::is_mounted_only_by(data, spec.owner) &&
-      (data.filled || std::ranges::count(spec.task.guarded_volumes, data.name) == 0);
+  // Only its node knows that, by the volume's labels.
+  const bool is_free = data.owner.empty() && model::is_mounted_only_by(data, spec.owner) &&
+                       ((data.filled && is_admitted) ||
+                        std::ranges::count(spec.task.guarded_volumes, data.name) == 0);
   return is_free ? spec.owner : data.owner;
 }
 

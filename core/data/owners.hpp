@@ -32,7 +32,9 @@ std::vector<store::Row<model::Service>> services_using(const store::View& view,
 
 // The owner of `data` once a service with `spec` mounts it. A stack gains a volume that it declares, and
 // gives up one that it has come to call external.
-std::string owner_under(const model::Data& data, const model::ServiceSpec& spec, bool is_declared);
+// `is_admitted`: its node has let a task of that spec mount it.
+std::string owner_under(const model::Data& data, const model::ServiceSpec& spec, bool is_declared,
+                        bool is_admitted);
 // Whether the managers know a volume of this name as the own of the stack of `spec`, on `node` or on a lost
 // one. A node takes their word for a guarded volume (TaskSpec::guarded_volumes).
 bool is_known_as_own(const store::View& view, const std::string& name,

@@ -69,7 +69,7 @@ const model::DataCopy* copy_on(const Data& data, model::NodeId node) {
 DataRow with_copy_at(const store::View& view, model::NodeId node, const std::string& name) {
   DataRow found;
   for (const DataRow& row : view.tagged<Data>(store::copies_tag(name))) {
-    if (copy_on(*row, node) != nullptr && (!found || found->is_removed())) found = row;
+    if (copy_on(*row, node) != nullptr && (!found || found->is_deleted())) found = row;
   }
   return found;
 }
@@ -79,7 +79,7 @@ std::map<model::NodeId, model::DataCopy> copies_in_the_way(const store::View& vi
   std::map<model::NodeId, model::DataCopy> all;
   for (const DataRow& row : view.tagged<Data>(store::copies_tag(name))) {
     for (const model::DataCopy& copy : row->copies) {
-      if (!row->is_removed() || copy.state == model::DataCopy::State::standby)
+      if (!row->is_deleted() || copy.state == model::DataCopy::State::standby)
         all[copy.node] = copy;
     }
   }
@@ -88,7 +88,7 @@ std::map<model::NodeId, model::DataCopy> copies_in_the_way(const store::View& vi
 
 bool is_leftover(const Data& data, const model::DataCopy& copy) {
   return copy.state == model::DataCopy::State::incoming ||
-         (data.is_removed() && copy.state == model::DataCopy::State::spare);
+         (data.is_deleted() && copy.state == model::DataCopy::State::spare);
 }
 
 store::Row<model::Node> node_of(const store::View& view, const Data& data) {
@@ -125,12 +125,20 @@ ClaimRow nearest_claim(const store::View& view, const model::Task& task, const s
                        size_t& reads) {
   ClaimRow found = view.get(model::claim_id(task, volume));
   if (found) return found;
+  ClaimRow left;  // the newest of a removed service
   for (const ClaimRow& claim :
        view.tagged<model::VolumeClaim>(store::claim_tag(volume, task.slot.number))) {
     ++reads;
     if (!found || claim->meta.version > found->meta.version) found = claim;
+    if (!view.service_by_name(claim->service) &&
+        (!left || claim->meta.version > left->meta.version))
+      left = claim;
   }
-  return found;
+  // The row lists a removed service until another begins to mount the data.
+  const DataRow row = left ? of(view, *left) : nullptr;
+  return row && std::ranges::count(row->mounts, left->service, &model::ServiceMount::service) > 0
+             ? left
+             : found;
 }
 
 DataRow only_filled(const store::View& view, const std::string& name) {

@@ -33,11 +33,11 @@ DataRow with_copy_at(const store::View& view, model::NodeId node, const std::str
 // The copy that `data` has on the node besides its main one, or null.
 const model::DataCopy* copy_on(const model::Data& data, model::NodeId node);
 // Maps each node on which no new data can have this name to the copy that is in the way. The spare of
-// removed data isn't, because it makes way (DataUse::replaces).
+// deleted data isn't, because it makes way (DataUse::replaces).
 std::map<model::NodeId, model::DataCopy> copies_in_the_way(const store::View& view,
                                                            const std::string& name);
 
-// Whether the copy is of no use, and so is for an operation to delete: half of a move, or a spare of removed data.
+// Whether the copy is of no use, and so is for an operation to delete: half of a move, or a spare of deleted data.
 bool is_leftover(const model::Data& data, const model::DataCopy& copy);
 
 // The node on which tasks look for the data: its heir, or else its own. Null if that was removed.
@@ -55,7 +55,8 @@ std::vector<ClaimRow> claims_on(const store::View& view, model::DataId data);
 // The claims of the task's slot, even for volumes that it no longer mounts. Reads no other slot's.
 std::vector<ClaimRow> slot_claims(const store::View& view, const model::Task& task);
 // The slot's claim on `volume`. If it has none, the newest of another service's slot with the same number,
-// by which a renamed service finds its data; or null. Adds the rows that it reads to `reads`.
+// by which a renamed service finds its data; or null. That of a removed service comes first while it has no
+// successor. Adds the rows that it reads to `reads`.
 ClaimRow nearest_claim(const store::View& view, const model::Task& task, const std::string& volume,
                        size_t& reads);
 // The local data of this name if an administrator has filled it on exactly one node; or null.

@@ -83,9 +83,12 @@ struct Data {
   // `node` has left, and this node has joined under its host name since. Tasks go there, but wait until it
   // shows that it has the data. It gets nothing else by its name (core/data/adopt.hpp).
   NodeId heir{};
+  // It is removed, but nobody has deleted its main copy or asked for that. So a spare may be the last of it.
+  bool given_up = false;
   bool operator==(const Data&) const = default;
 
   bool is_removed() const { return state == State::removed; }
+  bool is_deleted() const { return is_removed() && !given_up; }
 };
 
 // Whether all services that have mounted the data belong to `stack`. True if none has.

@@ -112,6 +112,12 @@ void add_data(const store::View& view, const data::DataRow& row, std::optional<V
   (place->data ? place->apart : place->data) = row;
 }
 
+// The node of the data that the task's slot has for itself, or is to inherit.
+std::optional<VolumeNode> own_node_of(const store::View& view, const Task& task) {
+  size_t reads = 0;
+  return sought_node_of(view, task, volumes_shared_by(view, task), reads);
+}
+
 // Works out a GroupSite.
 class SiteSurvey {
  public:
@@ -157,8 +163,8 @@ class SiteSurvey {
       parts_[node->id].services.insert(task->service);
       ++parts_[node->id].tasks;
     }
-    if (data::slot_claims(view_, *task).empty()) return;
-    const std::optional<VolumeNode> own = volume_node_of(view_, *task);
+    if (task->node && data::slot_claims(view_, *task).empty()) return;
+    const std::optional<VolumeNode> own = own_node_of(view_, *task);
     if (own && own->policy == model::VolumePolicy::pin) pins_.push_back(*own);
     if (own && own->node &&
         (own->node == node ? parts_.contains(node->id) : takes_tasks(*own->node)))
@@ -382,7 +388,7 @@ std::optional<VolumeNode> GroupSite::pin_of(const store::View& view, const Task&
   for (const std::string& name : volumes_shared_by(view, task)) {
     if (const auto shared = volumes.find(name); shared != volumes.end()) add(shared->second.place);
   }
-  const std::optional<VolumeNode> own = volume_node_of(view, task);
+  const std::optional<VolumeNode> own = own_node_of(view, task);
   if (!own || own->policy != model::VolumePolicy::pin) return pin;
   if (!pin) return own;
   add(*own);

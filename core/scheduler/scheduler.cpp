@@ -244,11 +244,12 @@ class SpecPass {
       if (!group_.members.empty()) {
         if (!site_.data && !site_.node && postpone_untied(task)) continue;
         place_member(task);
-        if (!site_.is_settled && draft_.task(task->id)->node) site_ = site_of(draft_, group_);
+        // In a group that is apart, the first task on a shared volume decides where that is.
+        if ((!site_.is_settled || site_.other_data) && draft_.task(task->id)->node)
+          site_ = site_of(draft_, group_);
         continue;
       }
-      std::optional<VolumeNode> volume_node = volume_node_of(draft_, *task);
-      if (!volume_node) volume_node = volume_node_under_former_name(*task);
+      std::optional<VolumeNode> volume_node = sought_node(*task);
       if (volume_node && keep_at_volume_node(task, *volume_node)) continue;
       if (!volume_node && task->returns_to && keep_for_reboot(task, *task)) continue;
       if (!volume_node && keep_at_preferred_node(task)) continue;
@@ -271,14 +272,11 @@ class SpecPass {
   }
 
  private:
-  std::optional<VolumeNode> volume_node_under_former_name(const Task& task) {
-    std::optional<VolumeNode> first;
-    for (const std::string& volume : model::slot_volumes(task, *demand_.spec)) {
-      const auto next = inherited_volume_node(draft_, task, demand_, volume, budget_);
-      if (!first) first = next;
-      if (next && next->node != first->node) first->apart = next->data;
-    }
-    return first;
+  std::optional<VolumeNode> sought_node(const Task& task) {
+    size_t reads = 0;
+    std::optional<VolumeNode> found = sought_node_of(draft_, task, {}, reads);
+    budget_.charge(reads);
+    return found;
   }
 
   // Returns the local volumes that the task should find on `node`: the volumes that were last used
@@ -456,7 +454,7 @@ class SpecPass {
   void place_member(const store::Row<Task>& task) {
     std::optional<VolumeNode> data = site_.pin_of(draft_, *task);
     if (!data) data = site_.data;
-    if (!data && !site_.node) data = volume_node_under_former_name(*task);
+    if (!data && !site_.node) data = sought_node(*task);
     if (data && keep_at_volume_node(task, *data)) return;
     if (!site_.is_settled && !stays_for_now(*task)) return place_first_of_group(task);
     Refusals refused;

@@ -264,6 +264,18 @@ void bar_nodes_with_copies(const store::View& view, const Task& task, VolumeFit&
   }
 }
 
+// An anonymous volume is named after its service, and two stacks may have a service of one name.
+Status check_anonymous_owners(const store::View& view, const Task& task, const std::string& owner) {
+  for (const data::ClaimRow& claim : data::slot_claims(view, task)) {
+    const data::DataRow row = data::of(view, *claim);
+    if (claim->volume.starts_with(model::anonymous_volume_prefix(task)) && !row->is_removed() &&
+        !owner.empty() && !row->owner.empty() && row->owner != owner)
+      return wait_because(row->name,
+                          "belongs to stack " + row->owner + "; give this service another name");
+  }
+  return {};
+}
+
 // No claim can be written until all managers are upgraded. Meanwhile a replica that would need a new one
 // stays on the node of its last task, or waits if it has had none.
 Status heed_upgrade(const store::View& view, const Task& task, VolumeFit& fit) {
@@ -317,6 +329,8 @@ Result<VolumeFit> VolumeChooser::fit(const Task& task) {
   fit.only = task.slot.node;
   SKEP_TRY(heed_operations(draft_, task, fit));
   SKEP_TRY(heed_upgrade(draft_, task, fit));
+  if (model::keeps_anonymous_volumes(spec->labels))
+    SKEP_TRY(check_anonymous_owners(draft_, task, spec->owner));
   bar_nodes_with_copies(draft_, task, fit);
   for (uint32_t index = 0; index < mounts.size(); ++index) {
     const model::Mount& mount = mounts[index];

@@ -6,6 +6,8 @@
 #include <algorithm>
 
 #include "core/data/adopt.hpp"
+#include "core/data/usage.hpp"
+#include "core/rules/constraint.hpp"
 #include "core/rules/features.hpp"
 #include "core/store/volumes.hpp"
 
@@ -49,7 +51,7 @@ std::string principal_of(const store::View& view, const model::Service& service)
 // A first replica and its service's one-off commands use the same data. Returns that which another of them has
 // claimed, or has been placed for; or null.
 data::DataRow data_of_partner(const store::View& view, const model::Task& task,
-                              const std::string& volume, store::Budget& budget) {
+                              const std::string& volume, size_t& reads) {
   constexpr size_t kRowsReadMax = 16;  // a name that is on more nodes has had a first replica
   const store::Row<model::Service> own = view.service(task.service);
   const std::string name = model::data_name(volume);
@@ -57,7 +59,7 @@ data::DataRow data_of_partner(const store::View& view, const model::Task& task,
       view.tagged_ids(store::Kind::data, store::name_tag(name)).size() > kRowsReadMax)
     return nullptr;
   for (const data::DataRow& row : data::named(view, name)) {
-    budget.charge(row->mounts.size());
+    reads += row->mounts.size();
     for (const model::ServiceMount& mount : row->mounts) {
       const store::Row<model::Service> other = view.service_by_name(mount.service);
       if (row->shared || row->reported_shared || !other || other->id == own->id ||
@@ -76,6 +78,22 @@ data::DataRow data_of_partner(const store::View& view, const model::Task& task,
   return nullptr;
 }
 
+data::DataRow inherited_data(const store::View& view, const model::Task& task,
+                             const std::string& volume, size_t& reads) {
+  if (data::DataRow shared = data_of_partner(view, task, volume, reads)) return shared;
+  const data::ClaimRow claim = data::nearest_claim(view, task, volume, reads);
+  if (claim && data::is_current(view, *claim)) return nullptr;
+  data::DataRow row = claim ? data::of(view, *claim) : nullptr;
+  if (!claim && task.slot.number <= 1) row = data::only_filled(view, volume);
+  if (!row || store::volume_named(view, volume)) return nullptr;
+  if (!claim && std::ranges::count(data::claims_on(view, row->id), task.service_name,
+                                   &model::VolumeClaim::service) > 0)
+    return nullptr;  // it was filled for another replica
+  const store::Row<model::Node> node = data::node_of(view, *row);
+  return !has_left(node) && model::satisfies_constraints(*node, view.spec_of(task)->task) ? row
+                                                                                          : nullptr;
+}
+
 }  // namespace
 
 std::optional<VolumeNode> volume_node_of(const store::View& view, const model::Task& task) {
@@ -91,21 +109,22 @@ std::optional<VolumeNode> volume_node_of(const store::View& view, const model::T
   return completed(view, task, std::move(volume_node));
 }
 
-std::optional<VolumeNode> inherited_volume_node(const store::View& view, const model::Task& task,
-                                                const Demand& demand, const std::string& volume,
-                                                store::Budget& budget) {
-  if (const data::DataRow shared = data_of_partner(view, task, volume, budget))
-    return completed(view, task, {.data = shared});
-  size_t reads = 0;
-  const data::ClaimRow claim = data::nearest_claim(view, task, volume, reads);
-  budget.charge(reads);
-  if (claim && data::is_current(view, *claim)) return std::nullopt;
-  data::DataRow row = claim ? data::of(view, *claim) : nullptr;
-  if (!claim && task.slot.number <= 1) row = data::only_filled(view, volume);
-  if (!row || store::volume_named(view, volume)) return std::nullopt;
-  const store::Row<model::Node> node = data::node_of(view, *row);
-  if (has_left(node) || !model::matches_all(demand.constraints, *node)) return std::nullopt;
-  return completed(view, task, {.data = row});
+std::optional<VolumeNode> sought_node_of(const store::View& view, const model::Task& task,
+                                         const std::vector<std::string>& ignored, size_t& reads) {
+  std::optional<VolumeNode> found = volume_node_of(view, task);
+  const auto has_run = [](const auto& one) { return data::has_used_volumes(*one); };
+  if (task.node ||
+      (found && (found->policy == model::VolumePolicy::move ||
+                 std::ranges::any_of(view.tasks_of_slot(task.service, task.slot), has_run))))
+    return found;
+  for (const std::string& volume : model::slot_volumes(task, *view.spec_of(task))) {
+    if (std::ranges::count(ignored, volume) > 0 || view.get(model::claim_id(task, volume)))
+      continue;
+    const auto next = completed(view, task, {.data = inherited_data(view, task, volume, reads)});
+    if (!found) found = next;
+    if (next && next->node != found->node) found->apart = next->data;
+  }
+  return found;
 }
 
 model::WallTime end_of_grace(const model::NodeStatus& node, std::optional<model::Nanoseconds> label,

@@ -36,13 +36,13 @@ struct VolumeNode {
 // them.
 std::optional<VolumeNode> volume_node_of(const store::View& view, const model::Task& task);
 
-// Lets a renamed service find its data when the task's slot has no volumes on any node yet: that which a
-// former user had under the name `volume`, or which an administrator has filled. The two may also be
-// unrelated, so this returns nullopt if that node has left the cluster, or if the task's constraints rule it out.
-// Before all that, a first replica and its service's one-off commands follow whichever of them was placed first.
-std::optional<VolumeNode> inherited_volume_node(const store::View& view, const model::Task& task,
-                                                const Demand& demand, const std::string& volume,
-                                                store::Budget& budget);
+// Like volume_node_of(), but lets a renamed service find its data. A task without a node also looks for each volume
+// that its slot has no claim on, except those in `ignored`: for what a former user had under that name, or what
+// an administrator has filled. The two may be unrelated, so that doesn't count if its node has left the cluster or
+// is ruled out by the task's constraints, nor for a slot that has run with data of its own. Before all that, a first
+// replica and its service's one-off commands follow whichever of them was placed first. Adds to `reads`.
+std::optional<VolumeNode> sought_node_of(const store::View& view, const model::Task& task,
+                                         const std::vector<std::string>& ignored, size_t& reads);
 
 // If the node that has a task's volumes can't run the task now, a task with the volume policy
 // `move` may wait a while for that node. Returns the time at which the task stops waiting and may

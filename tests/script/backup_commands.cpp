@@ -316,6 +316,7 @@ class BackupScript {
       std::string line = row->name + "@" + row->hostname + (row->shared ? " shared" : " local");
       if (row->state == model::Data::State::expected) line += " expected";
       if (data::is_lost(view(), *row)) line += " lost";
+      if (row->given_up && !row->copies.empty()) line += " given up, with a spare";
       for (const model::ServiceMount& one : row->mounts)
         line += fmt::format(" {}.{}", one.service, one.slot);
       lines.insert(line);

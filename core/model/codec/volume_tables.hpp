@@ -55,6 +55,7 @@ void fields(auto& visit, Is<model::Data> auto& value) {
   SKEP_FIELD(epoch);
   SKEP_FIELD_AS(since, since_unix_ns);
   visit(OrNone{value.heir}, SKEP_WIRE(heir));
+  visit(value.given_up, SKEP_WIRE(given_up));
 }
 
 void fields(auto& visit, Is<model::VolumeNews> auto& value) {

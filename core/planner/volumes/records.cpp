@@ -79,7 +79,10 @@ class VolumeRecords final : public Module {
       changed_specs_.push_back({before, last});
   }
 
-  void on_node(const store::View&, const Change<model::Node>& change) override {
+  void on_node(const store::View& view, const Change<model::Node>& change) override {
+    // A person may have given up the data of a task that has outlasted its node's absence.
+    if (change.before && change.after && change.before->is_down() && !change.after->is_down())
+      view.each_task_of_node(change.after->id, [&](const auto& task) { load_task(view, task); });
     const auto facts = [](const model::Node& node) {
       return std::tuple(node.has_left(), node.description.hostname,
                         node.description.removed_volumes);

@@ -185,7 +185,16 @@ class StepRun {
       case Kind::remove:
         break;
     }
-    return tell(action, "remove", kFlushSilenceMax);
+    return remove(action);
+  }
+
+  asio::awaitable<Status> remove(const data::Action& action) {
+    if (action.order.state == data::Mark::State::live) {
+      SKEP_CO_TRY_ASSIGN(const VolumeOutcome found,
+                         co_await ask(action.node, "describe", order_of(action)));
+      if (found.exists) SKEP_CO_TRY(co_await tell(action, "mark", kSilenceMax));
+    }
+    co_return co_await tell(action, "remove", kFlushSilenceMax);
   }
 
   void follow_progress(NodeCall& call, std::chrono::minutes silence) {

@@ -7,6 +7,7 @@
 #include <algorithm>
 
 #include "core/base/text.hpp"
+#include "core/data/changes.hpp"
 #include "core/requests/file_requests.hpp"
 #include "core/requests/image_requests.hpp"
 #include "core/requests/network_requests.hpp"
@@ -281,6 +282,16 @@ void RestoreObjects::finish(model::IdSource& ids) {
   });
   std::erase_if(plan_.secrets, [&](const model::FileSpec& spec) {
     return fails("secret " + spec.name, requests::create_file<model::Secret>(draft, spec, ids));
+  });
+  // A stack may be refused a volume because of its owner.
+  std::erase_if(plan_.users, [&](const requests::NewUser& one) {
+    return fails("user " + one.user.name, requests::add_user(draft, one));
+  });
+  std::erase_if(plan_.records, [&](const model::VolumeNews& one) {
+    return fails("volume " + one.record.name, data::note(draft, one, ids, restore_.now));
+  });
+  std::erase_if(plan_.claims, [&](const model::VolumeClaim& one) {
+    return fails("volume " + one.volume, data::claim_at(draft, one, ids, restore_.now));
   });
   std::erase_if(plan_.stacks, [&](const model::StackChange& change) {
     return fails(

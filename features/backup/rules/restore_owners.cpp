@@ -23,8 +23,8 @@ Status check_owner(const Restore& restore, const RestoreObjects& objects, const 
   const std::string owner = owner_of(restore, item);
   for (const auto& row : data::named(restore.view, target.name)) {
     SKEP_TRY(objects.check_owner("volume " + target.name, owner, row->owner));
-    if (restore.wish.volume.empty() && !owner.empty() && !row->owner.empty() &&
-        row->owner != owner && (row->node == target.node || row->shared))
+    if (!owner.empty() && !row->owner.empty() && row->owner != owner &&
+        (row->node == target.node || row->shared))
       return fail(ErrorKind::conflict,
                   "it belongs to stack " + row->owner + " now; take a copy with --volume and --as");
   }

@@ -297,31 +297,35 @@ class RestorePlanner {
       if (entry_of(claim) || view_.service_by_name(claim.service))
         add_claim(claim.service, claim.slot, claim.volume, *node);
     }
-    if (view_.node(lost)) {
-      plan_.evictions.push_back(
-          {.volumes = {item.name}, .node = lost, .purpose = "a restore", .stops_users = true});
-    }
+    evict(item.name, lost);
+    for (const VolumeClaim& claim : claims) evict(model::data_name(claim.volume), lost);
   }
 
-  // A replica has no claim if it hasn't been placed yet, or if its project folder is unwritten by now. It
-  // may then run anywhere, but must come to the restored data.
+  void evict(const std::string& volume, model::NodeId node) {
+    const model::Operation hold{
+        .volumes = {volume}, .node = node, .purpose = "a restore", .stops_users = true};
+    if (view_.node(node) && std::ranges::count(plan_.evictions, hold) == 0)
+      plan_.evictions.push_back(hold);
+  }
+
+  // A replica has no claim if it hasn't been placed yet, if its project folder is unwritten by now, or if it was
+  // removed with its volumes. It may then run anywhere, but must come to the restored data.
   void recall_free_replicas(size_t index) {
     if (!is_filled(index) || stranded_.contains(index)) return;
     const Target& target = targets_[index];
     for (const Holder& one : homes_[index].holders) {
+      if (one.claimed != target.name || claim_of(view_, one)) continue;
       const store::Row<model::Service> service = view_.service_by_name(one.service);
-      if (!service || one.claimed != target.name || claim_of(view_, one)) continue;
+      size_t reads = 0;
+      // add_service() decides about a service that the restore may create. Nor may a removed one's new claim
+      // displace another's as that which a renamed service inherits.
+      if (!service && (wish_.volume.empty() ||
+                       data::nearest_claim(view_, {.slot = one.slot}, one.claimed, reads)))
+        continue;
       add_claim(one.service, one.slot, target.name, *view_.node(target.node));
+      if (!service) continue;
       for (const store::Row<model::Task>& task : view_.tasks_of_slot(service->id, one.slot)) {
-        const auto is_there = [&](const auto& lease) {
-          return lease.node == task->node && lease.volumes == std::vector{target.name};
-        };
-        if (task->wanted() && task->node && task->node != target.node &&
-            std::ranges::none_of(plan_.evictions, is_there))
-          plan_.evictions.push_back({.volumes = {target.name},
-                                     .node = task->node,
-                                     .purpose = "a restore",
-                                     .stops_users = true});
+        if (task->wanted() && task->node != target.node) evict(target.name, task->node);
       }
     }
   }

@@ -123,6 +123,10 @@ class SavePlanner {
   std::string reason_not_to_stop(const Tasks& tasks) const {
     for (const store::Row<model::Task>& task : tasks) {
       if (!task->wanted() || !view_.node(task->node)) continue;
+      if (data::mounts_any_volume(view_, *task, {restoring_.begin(), restoring_.end()}))
+        return "service " + task->service_name +
+               " couldn't start again after a stop, because a restore is unfinished; see `skep "
+               "status`";
       if (model::is_job(view_.spec_of(*task)->mode))
         return "job " + task->service_name +
                " is running, and a stop would repeat it; try again later, or use skep.backup=pause";

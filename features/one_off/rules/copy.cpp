@@ -14,6 +14,7 @@
 #include "core/rules/host_grants.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/modes.hpp"
+#include "core/rules/mounts.hpp"
 #include "core/rules/network_attachments.hpp"
 #include "core/rules/networks.hpp"
 #include "core/rules/project_folders.hpp"
@@ -45,24 +46,22 @@ store::Row<model::Task> first_placed(const store::View& view, const model::Servi
 // The node on which the copy sees the service's files; null if any will do.
 Result<store::Row<model::Node>> node_with_data(const store::View& view, const model::Task& first,
                                                const store::Row<model::Task>& placed) {
-  std::optional<scheduler::VolumeNode> recorded = scheduler::volume_node_of(view, first);
-  // A renamed service has no claim until it has started.
-  for (const std::string& volume : data::slot_volumes(view, first)) {
-    size_t reads = 0;
-    const data::ClaimRow claim = data::nearest_claim(view, first, volume, reads);
-    if (recorded || !claim || data::is_current(view, *claim) ||
-        (placed && placed->slot == first.slot))
-      continue;
-    const data::DataRow row = data::of(view, *claim);
-    const store::Row<model::Node> node = row ? data::node_of(view, *row) : nullptr;
-    if (node && !node->has_left() && model::satisfies_constraints(*node, view.spec_of(first)->task))
-      recorded = {.data = row, .node = node};
-  }
+  size_t reads = 0;
+  const std::optional<scheduler::VolumeNode> recorded =
+      placed && placed->slot.number <= 1 ? scheduler::volume_node_of(view, first)
+                                         : scheduler::sought_node_of(view, first, {}, reads);
+  if (recorded && recorded->is_split())
+    return fail(ErrorKind::unavailable,
+                "its service is " + scheduler::wait_reason(view, *recorded, ""));
   if (recorded) {
-    if (recorded->node && scheduler::takes_tasks(*recorded->node)) return recorded->node;
+    // Only a claim makes a task wait until an heir shows that it has the data, and the copy gets none on a bind.
+    const store::Row<model::Node> node = model::names_a_bind(recorded->data->name)
+                                             ? view.node(recorded->data->node)
+                                             : recorded->node;
+    if (node && scheduler::takes_tasks(*node)) return node;
     return fail(ErrorKind::unavailable,
                 "volume " + recorded->data->name + " is on " + recorded->data->hostname + ", and " +
-                    scheduler::obstacle_at(recorded->node, "it takes no tasks") +
+                    scheduler::obstacle_at(node, "it takes no tasks") +
                     "; bring that node back, or restore the volume on another");
   }
   const bool has_files =

@@ -72,16 +72,23 @@ void pass_data_on(store::Draft& draft, const model::Task& task) {
   data::follow_stand_in(draft, task, first);
 }
 
-// Whether the command runs with an unwritten folder, whose data its service has on another node by now.
+// Whether its service's data is on another node by now, and the command has none of its own under that name: it has
+// found a folder unwritten, or has yet to start, and has no claim that would lead it there.
 bool is_left_behind(const store::View& view, const model::Service& copy) {
-  const store::Row<model::ServiceSpec> spec = view.spec_of(copy);
-  const auto source = view.service_by_name(model::label_value(spec->labels, model::kAttendedLabel));
+  const auto source =
+      view.service_by_name(model::label_value(view.spec_of(copy)->labels, model::kAttendedLabel));
+  if (!source) return false;
   bool found = false;
-  for (const auto& claim :
-       source ? claims_for(view, *source, *spec) : std::vector<data::ClaimRow>()) {
+  for (const data::ClaimRow& claim :
+       data::slot_claims(view, {.service_name = source->name, .slot = source->job ? 0U : 1U})) {
+    const data::DataRow row = data::of(view, *claim);
     view.each_task_of_service(copy.id, [&](const store::Row<model::Task>& task) {
-      found |= !task->ended() && model::is_unwritten(task->status, claim->volume) &&
-               data::place_of(view, *claim).node != task->node;
+      if (!task->node || task->ended() || task->node == row->node || task->node == row->heir)
+        return;
+      found |=
+          model::is_unwritten(task->status, claim->volume) ||
+          (!data::has_used_volumes(*task) && !view.get(model::claim_id(*task, claim->volume)) &&
+           data::mounts_volume(view, *task, row->name));
     });
   }
   return found;
@@ -101,6 +108,7 @@ class Cleanup final : public planner::Module {
 
   void on_task(const store::View&, const planner::Change<model::Task>& change) override {
     if (!copies_.contains(change.row().service)) return;
+    may_be_apart_ = true;
     if (!change.after) {
       erased_.push_back(change.before);
     } else if (data::has_used_volumes(*change.after) &&
@@ -109,8 +117,8 @@ class Cleanup final : public planner::Module {
     }
   }
 
-  void on_claim(const store::View&, const planner::Change<model::VolumeClaim>& change) override {
-    has_new_claim_ |= !change.before;
+  void on_claim(const store::View&, const planner::Change<model::VolumeClaim>&) override {
+    may_be_apart_ = true;
   }
 
   void decide(store::Draft& draft, model::WallTime now, planner::Batch&) override {
@@ -123,7 +131,7 @@ class Cleanup final : public planner::Module {
       for (const store::Row<model::Task>& task : std::exchange(erased_, {}))
         erase_traces(draft, *task);
     }
-    for (const auto id : std::exchange(has_new_claim_, false) ? copies_ : decltype(copies_)()) {
+    for (const auto id : std::exchange(may_be_apart_, false) ? copies_ : decltype(copies_)()) {
       const store::Row<model::Service> copy = draft.service(id);
       if (copy && is_left_behind(draft, *copy)) draft.erase(id);
     }
@@ -152,7 +160,7 @@ class Cleanup final : public planner::Module {
   std::vector<model::ServiceId> created_;
   std::vector<store::Row<model::Task>> started_, erased_;
   std::set<std::string> removed_;  // the names of services, since the last decision
-  bool has_new_claim_ = false;
+  bool may_be_apart_ = false;
   model::WallTime next_check_;
 };
 

@@ -157,7 +157,7 @@ void tidy(store::Draft& draft, Standby row) {
   for (StandbyCopy& copy : std::exchange(row.copies, {})) {
     // A restore can fill a copy that is sealed. From then on that is other data.
     const store::Row<Data> other = data::at(draft, copy.node, row.name);
-    if (other && other->filled) {
+    if (other && other->filled && other->state != Data::State::lost) {
       interrupt(draft, row);
     } else if (follow(copy.node, copy.hostname)) {
       row.copies.push_back(copy);

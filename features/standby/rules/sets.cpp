@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "core/base/units.hpp"
+#include "core/data/adopt.hpp"
 #include "core/data/moves.hpp"
 #include "core/data/owners.hpp"
 #include "core/data/where.hpp"
@@ -29,6 +30,24 @@ Status check_runs(const store::View& view, const Set& set, const store::Row<mode
       SKEP_TRY(data::check_can_run(view, *service, node));
   }
   return {};
+}
+
+// Whether a replica on `node` needs the name of `row` without having files under it: it has an unwritten folder
+// there, or waits for data of which that node is the heir.
+bool is_needed_by_others(const store::View& view, const Standby& row, model::NodeId node) {
+  for (const data::DataRow& lost : data::inherited_by(view, node, row.name)) {
+    if (lost->id != row.data && !data::claims_on(view, lost->id).empty()) return true;
+  }
+  const data::DataRow folder = data::at(view, node, row.name);
+  if (!folder || !folder->unwritten) return false;
+  const auto is_tied_there = [&](const model::ServiceMount& mount) {
+    return view.service_by_name(mount.service) &&
+           std::ranges::any_of(
+               data::slot_claims(view, {.service_name = mount.service, .slot = mount.slot}),
+               [&](const auto& claim) { return data::place_of(view, *claim).node == node; });
+  };
+  return std::ranges::any_of(data::tasks_using(view, *folder), &model::Task::wanted) ||
+         std::ranges::any_of(folder->mounts, is_tied_there);
 }
 
 }  // namespace
@@ -212,12 +231,13 @@ Status check_candidate(const store::View& view, const Set& set,
     // Another replica whose volume there is lost still looks for it under that name.
     const store::Row<Standby> other = standby_of(view, node->id, row->name);
     if ((record && record->state != model::Data::State::lost && !record->unwritten) ||
-        (other && other->id != row->id && record && !record->unwritten))
+        (other && other->id != row->id && record && !record->unwritten) ||
+        is_needed_by_others(view, *row, node->id))
       return refuse("it has another volume " + row->name);
     const data::DataRow copied = data::with_copy_at(view, node->id, row->name);
     const bool is_taken =
         copied && (data::copy_on(*copied, node->id)->state != model::DataCopy::State::spare ||
-                   (copied->id != row->data && !copied->is_removed()));
+                   (copied->id != row->data && !copied->is_deleted()));
     if (own == row->copies.end() ? is_taken : own->obsolete)
       return refuse("it has another copy of a volume " + row->name);
   }

@@ -368,6 +368,18 @@ def test_an_administrator_hands_a_filled_volume_to_the_stack(vault):
 
 
 @pytest.mark.endurance
+def test_a_refused_task_does_not_make_a_restored_volume_the_stacks_own(vault):
+    deploy(with_volume("pre_data", replicas=0))
+    (WORK / "pre").mkdir()
+    (WORK / "pre/file").write_text("vault")
+    node1.pipeline(f"tar --zstd -C {WORK}/pre -c . | skep volume restore --node {node2.name} shop_pre_data -")
+    node1.skep("service scale -d shop_app=1")
+    eventually(lambda: "is taken" in node1.skep("service ps --no-trunc shop_app"))
+    assert [one["Stack"] for one in node1.get("/skep/v1/volume-records?name=shop_pre_data")] == [""]
+    deploy(stack_file("shop"))
+
+
+@pytest.mark.endurance
 def test_a_key_keeps_the_folder_that_an_administrator_has_uploaded(vault):
     """The key's checkout has the same files with other times, and then lacks them."""
     file = stack_file("shop", volumes=["./seed:/seed"])

@@ -52,7 +52,7 @@ def test_a_full_standby_keeps_its_last_copy_and_a_full_node_gives_its_snapshots_
     inside("db", "echo whole >/data/file; head -c 300000000 /dev/urandom >/data/first")
     await_copy("db")
     assert not pool_of(node3).exists(), "a node's own btrfs needs no loop file"
-    inside("db", "dd if=/dev/zero of=/data/second bs=1000000 count=900")
+    inside("db", "yes $(seq 200) | dd of=/data/second bs=1000000 count=900 iflag=fullblock")  # a copy stores no zeros
     eventually(lambda: standby("db")["Problem"], Matching("behind: on node3: .*no room for the copy"))
     inside("db", "dd if=/dev/zero of=/data/second bs=1000000 count=900 conv=notrunc,fsync")
     assert "so a snapshot of db_data was deleted" in node2.log.read_text()

@@ -120,12 +120,34 @@ def test_creating_a_volume_again_ends_its_hold_only_when_no_move_runs(cluster):
     node2.docker(write)
 
 
-def test_a_running_job_is_not_stopped_for_a_move(cluster):
-    serve("migrated", node2)
-    node1.skep(f"service create -d --name migrate --mode replicated-job --stop-signal KILL --mount src=migrated,dst=/data {BUSYBOX} sleep 1d")
-    eventually(lambda: node2.container("migrate"))
-    node1.skep(f"volume move migrated {node3}", fails="the job migrate uses its data")
-    node1.skep("service rm migrate migrated")
+def test_a_running_job_is_not_stopped_for_a_move_or_a_backup(cluster, tmp_path):
+    filled_volume("schema", 2, 1)
+    for node in node1, node3:
+        node1.set_availability(node, "pause")
+    node1.skep(f"service create -d --name migrate --mode replicated-job --stop-signal KILL --mount src=schema,dst=/data {BUSYBOX} sleep 1d")
+    node2.container("migrate")
+    for node in node1, node3:
+        node1.set_availability(node, "active")
+    node1.skep(f"volume move schema {node3}", fails="the job migrate uses its data")
+    node1.skep("volume backup --stop schema", tmp_path / "archive", fails="the job migrate uses its data")
+    node1.skep("service rm migrate")
+
+
+def test_a_move_gives_no_replica_the_data_of_another(cluster):
+    node1.skep("service create -d --name pair --replicas 2 --replicas-max-per-node 1 --constraint node.role==worker "
+               f"--label skep.volumes=pin --stop-signal KILL --mount src=pair,dst=/data {BUSYBOX} sleep 1d")
+    eventually(lambda: len(node1.running("pair")), 2)
+    (first,) = [cluster.node_of(task) for task in node1.running("pair") if task["Slot"] == 1]
+    source, target = (node2, node3) if first == node2 else (node3, node2)
+    node1.skep("service scale pair=1")
+    eventually(lambda: len(node1.tasks("pair")), 1)
+    node1.skep(f"volume move --node {source} pair {target}", fails=f"pair.2 has its own volume pair on {target}")
+    eventually(lambda: node1.skep(f"--node {target} volume rm pair"))
+    node1.skep(f"volume move --node {source} pair {target}")
+    eventually(lambda: source.pipeline("skep ps -aq --filter volume=pair | xargs -r skep rm; skep volume rm pair"))
+    node1.skep("service scale -d pair=2")
+    eventually(lambda: sorted(homes("pair")), [node2.name, node3.name])
+    node1.skep("service rm pair")
 
 
 def serve_with_an_unknown_id(name):
@@ -262,6 +284,25 @@ def test_a_removed_stack_leaves_no_copy(project, left):
     else:
         node1.skep("stack rm", project.name)
         eventually(lambda: node1.skep(f"--node {target} volume rm", volume))
+    node1.skep("stack rm --volumes", project.name)
+    assert [node for node in (source, target) if volume in node.skep("volume ls -q").split()] == []
+    project.deploy()
+
+
+def test_no_task_deletes_a_copy_of_data_that_was_only_given_up(project):
+    volume, source, target = deploy_on_a_worker(project)
+    project.run("db", "touch /data/last")
+    node1.skep("volume move", volume, target)
+    node1.skep("stack rm", project.name)
+    target.playground("kill")
+    eventually(lambda: node1.state_of(target), "down")
+    node1.skep(f"volume forget {volume}@{target}")
+    node1.skep(f"service create -d --name heir --constraint node.role==worker --mount src={volume},dst=/data {BUSYBOX} sleep 1d")
+    node1.wait_for_task("heir", "spare copy")
+    assert (path_of(volume, source.number) / "last").exists()
+    node1.skep("service rm heir")
+    target.playground("start")
+    eventually(lambda: node1.state_of(target), "ready")
     node1.skep("stack rm --volumes", project.name)
     assert [node for node in (source, target) if volume in node.skep("volume ls -q").split()] == []
     project.deploy()

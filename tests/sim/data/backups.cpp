@@ -154,13 +154,18 @@ Status Backups::make_writes(backup::RestorePlan& plan) {
   }
   for (const auto& one : plan.claims)
     must(machines_.write(data::claim_at, one, world.ids(), world.now()));
-  for (const auto& one : plan.stacks)
-    must(machines_.write(requests::change_stack, one, world.ids()));
+  // The tasks of one stack may take a volume's name that the next one declares too.
+  std::erase_if(plan.stacks, [&](const model::StackChange& one) {
+    const auto made = machines_.write(requests::change_stack, one, world.ids());
+    if (!made) plan.leave_out("stack " + one.stack + ": " + made.error().message);
+    return !made;
+  });
   for (const auto& one : plan.evictions) {
     SKEP_TRY_ASSIGN(const model::OperationId id,
                     machines_.write(data::take_hold, one, world.ids(), world.now()));
     must(machines_.write(data::end_hold, id));
   }
+  on_written(plan);
   return pause();
 }
 
@@ -196,6 +201,8 @@ Result<backup::RestorePlan> Backups::restore(const StoredBackup& from, backup::R
   const Status written = plan_now().and_then([&](backup::RestorePlan last) -> Status {
     if (!backup::fill_the_same(wish.failed, targets, last.targets))
       return fail(ErrorKind::conflict, "the nodes have changed meanwhile");
+    for (const uint64_t entry : wish.failed)
+      last.leave_out(from.manifest.entries[entry].item.title() + ": it broke");
     return make_writes(plan = std::move(last));
   });
   // A person may have ended it with --abandon.
@@ -203,8 +210,6 @@ Result<backup::RestorePlan> Backups::restore(const StoredBackup& from, backup::R
     must(machines_.write(data::end_hold, unfinished.id));
   end_holds();
   SKEP_TRY(written);
-  for (const uint64_t entry : wish.failed)
-    plan.leave_out(from.manifest.entries[entry].item.title() + ": it broke");
   return plan;
 }
 

@@ -33,6 +33,8 @@ class Backups {
   std::function<bool()> meanwhile = [] { return true; };
   // Called before a restore replaces the files of a volume with those of the entry with this index.
   std::function<void(const Place&, size_t entry)> on_fill = [](auto&&...) {};
+  // Called when a restore has made its writes.
+  std::function<void(const backup::RestorePlan&)> on_written = [](auto&&) {};
   // Called when a restore gives up the data of a lost node.
   std::function<void(const Place&)> on_give_up = [](const Place&) {};
 

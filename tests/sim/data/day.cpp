@@ -534,7 +534,13 @@ class Day {
     view().each_task([&](const store::Row<model::Task>& task) {
       const store::Row<model::ServiceSpec> spec = view().spec_of(*task);
       const auto is_folder = [](const model::Mount& mount) { return mount.target == "/folder"; };
+      // semantics.md#placement-groups: a group stays on a node that is paused.
+      const auto holds_group = [&](const auto& one) {
+        return one.second.spec->owner == spec->owner && model::shares_volumes(*spec) &&
+               view().node(one.second.task.node)->spec.availability == NodeAvailability::pause;
+      };
       if (task->wanted() && !task->node && !task->slot.node && !is_one_off(*spec) &&
+          std::ranges::none_of(machines_.containers, holds_group) &&
           !ledger_.has_had_data(spec->owner) &&
           std::ranges::all_of(spec->task.container.mounts, is_folder))
         ledger_.check(false, model::task_name(*task) + " has no data, but " +

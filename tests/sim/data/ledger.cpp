@@ -40,7 +40,13 @@ Ledger::Ledger(Machines& machines, Backups& backups) : machines_(machines), back
   machines.on_write = std::bind_front(&Ledger::follow_write, this);
   machines.on_overwrite = std::bind_front(&Ledger::check_overwrite, this);
   // cluster-backups.md: a new volume ends a loss if it is there before a backup has noticed that.
-  machines.on_create = [this](const Place& place) { owed_.erase(place); };
+  machines.on_create = [this](const Place& place) {
+    const Tokens lost = std::exchange(owed_[place], {});
+    for (auto& [other, tokens] : owed_) {  // the machine may have been another node before
+      const store::Row<model::Node> node = view().node(other.node);
+      if (other.node && (!node || node->has_left())) subtract(tokens, lost);
+    }
+  };
   // cluster-backups.md: whoever names a substitute for a lost node does without its newer data.
   backups.on_give_up = std::bind_front(&Ledger::give_up, this);
 }
@@ -105,6 +111,15 @@ std::string Ledger::main_service_of(const std::string& stack) {
   return last;
 }
 
+// semantics.md#local-volumes: a slot's node is kept under its service's name, and only a slot without one inherits.
+// So a service that gets a former name back returns to what it had then. Slot 0 stands for any.
+bool Ledger::keeps_other_node(const Use& use, const Place& home) const {
+  return std::ranges::any_of(kept_, [&](const auto& one) {
+    return one.first.stack == use.stack && one.first.service == use.service &&
+           (use.slot == 0 || one.first.slot == use.slot) && one.second.node != home.node;
+  });
+}
+
 void Ledger::follow_rename(const std::string& stack, const std::string& from,
                            const std::string& to) {
   main_services_[stack] = to;
@@ -114,9 +129,13 @@ void Ledger::follow_rename(const std::string& stack, const std::string& from,
   };
   std::erase_if(promised_, [&](const auto& one) { return is_passed(one.first, to); });
   for (const auto& [use, promise] : std::map(promised_)) {
+    if (use.service.empty() && promise.home.node && !promise.tokens.empty() &&
+        tokens_[*promise.tokens.begin()].stack == stack &&
+        keeps_other_node({stack, to}, promise.home))
+      promised_.erase(use);
     if (!is_passed(use, from)) continue;
     promised_.erase(use);
-    if (parted_.contains({stack, "", use.slot, use.target})) continue;
+    if (keeps_other_node({stack, to, use.slot}, promise.home)) continue;
     promised_[{stack, to, use.slot, use.target}] = {promise.tokens, promise.home, true};
     const store::Row<model::Node> node = view().node(promise.home.node);
     if (!node || node->has_left()) follow_leaving(promise.home.node);
@@ -140,7 +159,17 @@ void Ledger::check_all() {
   if (const Status sound = data::check(view()); !sound) check(false, sound.error().message);
   for (const auto& [id, container] : machines_.containers) {
     if (!is_heard(container)) continue;
-    for (const auto& [mount, place] : container.mounts) check_found(container, mount, place);
+    // semantics.md#shared-local-volumes: a running task stays with its own data, even if a folder that it shares is
+    // first written on another node.
+    const bool has_own_data = std::ranges::any_of(container.mounts, [&](const auto& one) {
+      const std::optional<Use> use = use_of(container, one.first, one.second);
+      return use && !use->service.empty() && !machines_.disks.at(one.second).empty();
+    });
+    for (const auto& [mount, place] : container.mounts) {
+      if (!has_own_data || model::label_value(container.spec->labels, "skep.volumes") != "share" ||
+          !model::is_observed(mount) || !machines_.disks.at(place).empty())
+        check_found(container, mount, place);
+    }
   }
 }
 
@@ -168,7 +197,12 @@ void Ledger::check_start(const model::Task& task, const model::Mount& mount, con
   check_found(container, mount, place);
   check_writers(container, place);
   const std::string& stack = container.spec->owner;
+  const auto has_key = [&](const std::string& name) {
+    return std::ranges::count(view().cluster()->users, name, &model::User::name) > 0;
+  };
   for (const uint64_t token : found) {
+    // Only a stack's key makes its volumes its own. A new cluster has none until its restore has ended.
+    if (!has_key(stack) && !has_key(tokens_[token].stack)) continue;
     if (stack == "guest" || tokens_[token].stack == stack || tokens_[token].stack == "guest")
       continue;
     check(false,
@@ -189,7 +223,15 @@ void Ledger::follow_write(const model::Task& task, const model::Mount& mount, co
   owed_[place] = tokens;
   std::optional<Use> use = use_of(container, mount, place);
   if (!use) return;
-  if (!is_heard(container)) use = present_use(*use).value_or(*use);
+  if (place.node)
+    kept_[{container.spec->owner, task.service_name, task.slot.number, mount.target}] = place;
+  if (!is_heard(container)) {
+    const std::string& stack = container.spec->owner;
+    if (place.node && main_service_of(stack) != task.service_name &&
+        keeps_other_node({stack, main_service_of(stack), use->slot}, place))
+      return;
+    use = present_use(*use).value_or(*use);
+  }
   Promise& promise = promised_[*use];
   promise.tokens.insert(tokens.begin(), tokens.end());
   promise.home = place;
@@ -215,6 +257,7 @@ void Ledger::give_up(const Place& place) {
   given_up_.insert(tokens.begin(), tokens.end());
   release(tokens);
   abandon_writers(place);
+  std::erase_if(kept_, [&](const auto& one) { return one.second == place; });
 }
 
 void Ledger::order_removal(const std::string& stack, const Place& place) {
@@ -267,18 +310,16 @@ void Ledger::follow_loss(model::NodeId node) {
   }
 }
 
-// semantics.md#local-volumes: a renamed service doesn't inherit a node that has left the cluster. Its former
-// name keeps that node, so after another renaming the replica may have either volume.
+// semantics.md#local-volumes: a renamed service doesn't inherit a node that has left the cluster.
 void Ledger::follow_leaving(model::NodeId node) {
   std::erase_if(promised_, [&](const auto& one) {
-    const bool is_parted = one.second.is_inherited && one.second.home.node == node;
-    if (is_parted) parted_.insert({one.first.stack, "", one.first.slot, one.first.target});
-    return is_parted;
+    return one.second.is_inherited && one.second.home.node == node;
   });
 }
 
 void Ledger::follow_new_cluster() {
   promised_.clear();
+  kept_.clear();
   owed_.clear();
   for (uint64_t token = 1; token < tokens_.size(); ++token) given_up_.insert(token);
 }
@@ -289,6 +330,9 @@ void Ledger::follow_move(const Place& from, model::NodeId to) {
   owed_.erase(from);
   for (auto& one : promised_) {
     if (one.second.home == from) one.second.home = place;
+  }
+  for (auto& one : kept_) {
+    if (one.second == from) one.second = place;
   }
 }
 
@@ -304,10 +348,14 @@ void Ledger::follow_promotion(const standby::Set& before, model::NodeId to, mode
     follow_move({from, name}, to);
   }
   // standby.md#a-promotion: a project folder whose first write came too late for a copy stays behind.
-  for (auto& [use, promise] : promised_) {
-    if (promise.home.node != from || !promise.home.name.ends_with("_folder")) continue;
-    promise.tokens.clear();
-    abandon_writers(promise.home);
+  const auto is_left = [&](const Place& place) {
+    return place.node == from && place.name.ends_with("_folder");
+  };
+  for (auto& one : promised_) {
+    if (is_left(one.second.home)) one.second.tokens.clear();
+  }
+  for (const auto& one : machines_.disks) {
+    if (is_left(one.first)) abandon_writers(one.first);
   }
 }
 
@@ -355,28 +403,56 @@ Result<backup::RestorePlan> Ledger::restore(size_t backup, const backup::Restore
   backups_.on_fill = [&](const Place& place, size_t entry) {
     machines_.trace("  fills " + text_of(place) + " from " + entries[entry].item.title());
     if (owed_[place].empty()) unlabelled.insert(place);
+    const std::map<Use, Place> kept = kept_;
     give_up(place);
+    kept_ = kept;
     filled[entry] = place;
     for (const uint64_t token : owed_[place] = backups_.tokens_of(entries[entry]))
       tokens_[token].time = machines_.world().now();
     for (const model::ServiceMount& mount : entries[entry].item.mounts)
       stacks_with_data_.insert(mount.stack);
   };
+  bool is_written = false;
+  backups_.on_written = [&](const backup::RestorePlan& plan) {
+    is_written = true;
+    follow_restore(backup, filled, &plan);
+  };
   const Result<backup::RestorePlan> plan = backups_.restore(from, wish, fails);
+  check(!plan || !plan->left_out.empty() || !wish.is_whole() || filled.size() == entries.size(),
+        "a restore of everything has left a volume out, and doesn't say so");
+  if (is_written) return plan;
   // cluster-backups.md#choosing-volumes: a new volume is saved once a label asks for that. A restore that fails
   // has brought back none.
-  for (const Place& place : plan ? std::set<Place>() : unlabelled) {
+  for (const Place& place : unlabelled) {
     if (!machines_.is_mounted(place)) owed_.erase(place);
   }
-  const bool is_whole = plan && plan->left_out.empty();
-  check(!is_whole || !wish.is_whole() || filled.size() == entries.size(),
-        "a restore of everything has left a volume out, and doesn't say so");
-  const auto was_created = [&](const Use& use) {
-    return plan && std::ranges::any_of(plan->stacks, [&](const model::StackChange& stack) {
-             return std::ranges::count(stack.services, use.service, &model::ServiceSpec::name) > 0;
-           });
+  follow_restore(backup, filled, nullptr);
+  return plan;
+}
+
+// `plan` is null if the restore has failed before its writes.
+void Ledger::follow_restore(size_t backup, const std::map<size_t, Place>& filled,
+                            const backup::RestorePlan* plan) {
+  const auto is_restored = [&](const Use& use) {
+    return plan &&
+           (plan->left_out.empty() ||
+            std::ranges::any_of(plan->stacks, [&](const model::StackChange& stack) {
+              return std::ranges::count(stack.services, use.service, &model::ServiceSpec::name) > 0;
+            }));
   };
   for (const auto& [entry, place] : filled) {
+    // A replica whose folder is unwritten follows the restored one, whatever it writes as it stops.
+    for (const auto& [other, tokens] : machines_.disks) {
+      if (plan && other != place && other.name == place.name && tokens.empty())
+        abandon_writers(other);
+    }
+    const backup::Item& item = backups_.stored[backup].manifest.entries[entry].item;
+    for (const model::ServiceMount& mount : item.mounts) {
+      for (const backup::Holder& one : item.holders) {
+        if (plan && one.service == mount.service)
+          kept_[{mount.stack, one.service, one.slot, item.name}] = place;
+      }
+    }
     for (const Use& saved : holders_[backup][entry]) {
       // The person has asked for the replica to go back to the backup, wherever it has written since.
       const std::optional<Use> use = present_use(saved);
@@ -385,12 +461,18 @@ Result<backup::RestorePlan> Ledger::restore(size_t backup, const backup::Restore
         abandon_writers(promise.home);
         promise = {};
       }
-      if (!use || !(is_whole || was_created(*use))) continue;
+      if (!use || !is_restored(*use)) continue;
+      for (const auto& [id, container] : machines_.containers) {
+        for (const auto& [mount, other] : container.mounts) {
+          if (other != place && present_use(use_of(container, mount, other).value_or(Use())) == use)
+            abandoned_.emplace(id, other);
+        }
+      }
       // What was given up or lost since the fill is no longer promised.
       promise = {machines_.disks.contains(place) ? owed_[place] : Tokens(), place};
+      if (place.node && !use->service.empty()) kept_[*use] = place;
     }
   }
-  return plan;
 }
 
 }  // namespace skep::sim

@@ -99,6 +99,9 @@ class Ledger {
   void check_writers(const Machines::Container& container, const Place& place);
   void check_overwrite(const Place& place);
   void follow_write(const model::Task& task, const model::Mount& mount, const Place& place);
+  bool keeps_other_node(const Use& use, const Place& home) const;
+  void follow_restore(size_t backup, const std::map<size_t, Place>& filled,
+                      const backup::RestorePlan* plan);
   void release(const Tokens& tokens);
   void abandon_writers(const Place& place);
 
@@ -106,7 +109,8 @@ class Ledger {
   Backups& backups_;
   std::vector<Token> tokens_ = {{}};  // by number
   std::map<Use, Promise> promised_;
-  std::set<Use> parted_;          // see follow_leaving(); these have no service
+  std::map<Use, Place>
+      kept_;  // what each replica has had last under its own name, even a former one
   std::map<Place, Tokens> owed_;  // what a complete backup must have, even if its disk is gone
   Tokens given_up_;               // that skep may delete
   // Containers whose replica has left them, or may have. Nothing is promised about what they still write.

@@ -126,7 +126,7 @@ class Machines {
   MountHook on_mount = [](auto&...) {};
   // Called after a container has written a token, which is then the last in its place.
   MountHook on_write = [](auto&...) {};
-  // Called when a task creates a volume that its node doesn't have.
+  // Called when a task or a move creates a volume that its node doesn't have.
   std::function<void(const Place&)> on_create = [](const Place&) {};
   // Called before skep replaces or deletes the files of a volume, other than for a restore.
   std::function<void(const Place&)> on_overwrite = [](const Place&) {};

@@ -133,6 +133,12 @@ Status Operations::attempt(const data::Action& action) {
     return refusal("its node is down");
   SKEP_TRY_ASSIGN(const Request request, request_for(action));
   const Fault fault = machines_.next_fault();
+  if (action.kind == data::Action::Kind::remove && action.order.state == MarkState::live &&
+      fault != Fault::lost && machines_.disks.contains({action.node, action.volume})) {
+    Request mark = request;
+    mark.action.kind = data::Action::Kind::mark;
+    SKEP_TRY(obey(mark, Fault::none));
+  }
   if (fault == Fault::late) late_.push_back(request);
   if (fault != Fault::lost && fault != Fault::late) SKEP_TRY(obey(request, fault));
   return fault == Fault::none ? Status() : refusal("the connection was lost");
@@ -176,8 +182,10 @@ Status Operations::receive(const Request& request, Fault fault) {
   }
   SKEP_TRY(machines_.check_room(action.to));
   if (action.kind == data::Action::Kind::check_copy) return {};
-  if (machines_.disks.try_emplace(place).second)
+  if (machines_.disks.try_emplace(place).second) {
     machines_.extras[place] = {.can_send = request.can_send};
+    machines_.on_create(place);
+  }
   Machines::Extras& extras = machines_.extras[place];
   extras.data = {action.order.id, action.order.epoch, MarkState::spare};
   extras.labels = request.labels;

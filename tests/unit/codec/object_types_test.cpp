@@ -227,7 +227,8 @@ TEST_CASE("news of a volume round-trips with its record") {
                          {{{{5, 6}}, "node2", DataCopy::State::spare}},
                          7,
                          {8},
-                         {{9, 1}}}};
+                         {{9, 1}},
+                         true}};
   survives<proto::VolumeNews>(news);
   sample_is_full<proto::VolumeNews>(news);
 }

@@ -51,6 +51,12 @@ TEST_CASE("a late order changes nothing, and none gives up a copy that is in use
   CHECK_FALSE(check_removal("data", live, {kOwn, 6, State::spare}));
   CHECK_FALSE(check_removal("data", live, {kOther, 6, State::live}));
   CHECK_FALSE(check_removal("data", live, {kOwn, live.epoch - 1, State::live}));
+  // A removal marks the volume first, so a late one spares files that have come since.
+  const Order removal{kOwn, 6, State::live};
+  const Mark doomed = obey("data", live, removal).value();
+  CHECK(check_removal("data", doomed, removal));
+  CHECK_FALSE(check_removal("data", accepted(doomed), removal));
+  CHECK_FALSE(check_removal("data", Mark(), removal));
   const Mark held = obey("data", live, {kOwn, 6, State::held}).value();
   CHECK(obey("data", held, {kOwn, 7, State::spare}).value().state == State::spare);
 }
