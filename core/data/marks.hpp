@@ -36,7 +36,7 @@ struct Mounter {
 };
 
 struct Admission {
-  bool discards = false;  // the volume is a leftover: remove it, and create it anew
+  bool discards = false;  // the volume is a leftover: remove it, and create an empty one
   Mark mark{};            // to be stored before the container starts
 };
 

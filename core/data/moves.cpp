@@ -65,7 +65,8 @@ Status check_may_leave_bind(const model::ServiceSpec& spec, const std::string& p
 }
 
 // Returns the placement group that uses the copy of volume `name` that `claims` describe. The group
-// is empty if there is none, or if it also has a copy elsewhere: that move only settles which counts.
+// is empty if there is none. It is also empty if the group has a second copy on another node, because
+// the move then only decides which of the two copies is used.
 scheduler::PlacementGroup group_using(const store::View& view, const std::string& name,
                                       const Claims& claims) {
   auto users = view.tagged<model::Service>(store::tie_tag({model::Tie::Kind::volume, name}));

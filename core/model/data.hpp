@@ -11,8 +11,8 @@
 //                                                          lost
 //     any state ── a person removes it or gives it up ──► removed
 //
-// A removed row stays only while a claim or another copy refers to it. A claim on a volume of which the
-// managers know nothing else, as after an import, gets such a row too. A row comes from what the managers
+// A removed row stays only while a claim or another copy refers to it. An import may claim a volume
+// that the managers don't know yet, and that claim gets a removed row too. A row comes from what the managers
 // have assigned, or from an administrator's request, so a worker can't add one for somebody's service. It
 // outlives the tasks, the service and the node, as the data may. Only core/data/changes.cpp writes these
 // rows. Cluster volumes have rows of their own (cluster_volume.hpp).

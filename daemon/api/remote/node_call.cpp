@@ -80,6 +80,7 @@ asio::awaitable<void> NodeCall::pump(NodeCall& receiver, const Relay& relay) {
     taken = co_await receiver.reply_->write(std::move(frame->payload));
     relay.on_piece();
   }
+  // The receiver's outcome cancels this wait: see relay_to().
   while (true) co_await async::sleep_for(std::chrono::hours(1));
 }
 

@@ -7,7 +7,7 @@
 //   DELETE /ID                        calls it off; conflict once it is decided
 //
 // `node` has the volumes now, and `to` is to get them. Both are ids or host names. A redirect may leave
-// `node` out if one lost node had the volume. "Spares" are its volumes of which `to` has only an old copy.
+// `node` out if one lost node had the volume. "Spares" lists the volumes for which `to` has only an old copy.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/skep/volume_operations.hpp"
 

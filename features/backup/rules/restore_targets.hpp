@@ -27,7 +27,7 @@ std::string foreign_data_in(const Restore& restore, const Target& target, const 
 
 // Adds the services that mount the target now, or did so in the backup and still would.
 void add_users(const Restore& restore, const Homes& homes, Target& target);
-// Whoever names a volume that nothing mounts may have meant its namesake, and gets a note. Errors: conflict
+// Adds a note if nothing mounts a chosen volume, but a service mounts another of that name. Errors: conflict
 // if no service would get the data at all, unless the user has named the node too.
 Status check_namesakes(const Restore& restore, RestorePlan& plan);
 // Puts each folder before those inside it, and sets Target::overlaps.

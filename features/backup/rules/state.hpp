@@ -45,7 +45,7 @@ std::vector<model::BackupCopy> copies_in(const Manifest& manifest);
 class KnownCopies {
  public:
   explicit KnownCopies(const model::Backups& backups);
-  // The item's copy; one without a time if there is none.
+  // Returns the item's copy. Its time is unset if the item has none.
   model::BackupCopy of(const Item& item) const;
 
  private:

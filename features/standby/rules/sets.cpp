@@ -33,7 +33,7 @@ Status check_runs(const store::View& view, const Set& set, const store::Row<mode
 }
 
 // Whether a replica on `node` needs the name of `row` without having files under it: it has an unwritten folder
-// there, or waits for data of which that node is the heir.
+// there, or waits there for the data of a lost node with the same host name.
 bool is_needed_by_others(const store::View& view, const Standby& row, model::NodeId node) {
   for (const data::DataRow& lost : data::inherited_by(view, node, row.name)) {
     if (lost->id != row.data && !data::claims_on(view, lost->id).empty()) return true;
