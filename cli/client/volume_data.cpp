@@ -271,17 +271,21 @@ Result<std::optional<VolumeLease>> lease_for_copy(const Daemon& daemon, VolumeLe
   return std::optional(std::move(lease));
 }
 
+Status check_with_managers(const Daemon& daemon, const VolumeSite& site, bool writes) {
+  if (site.node.empty()) return {};
+  const Result<VolumeLease> lease = VolumeLease::take(
+      daemon,
+      {.volumes = {site.name}, .node = site.node, .purpose = "a restore", .writes = writes});
+  if (lease) return lease->end();
+  return lease.error().kind == ErrorKind::conflict ? fail(lease.error()) : Status();
+}
+
 Status check_restore(const Daemon& daemon, VolumeSite site, std::string query) {
   SKEP_TRY_ASSIGN(const std::optional<VolumeLease> lease,
                   lease_for_copy(daemon, {.purpose = "a restore"}, site, query));
   const Result<Json> checked = site.daemon.post(site.path("check?" + query));
-  if (!checked && !lease && !site.node.empty()) {
-    // A node knows only that a volume is held. The managers know for what, and say so to a second taker.
-    const Result<VolumeLease> second = VolumeLease::take(
-        daemon, {.volumes = {site.name}, .node = site.node, .purpose = "a restore"});
-    if (second) SKEP_TRY(second->end());
-    if (!second && second.error().kind == ErrorKind::conflict) return fail(second.error());
-  }
+  // A node knows only that a volume is held. The managers know for what, and say so to a second taker.
+  if (!checked && !lease) SKEP_TRY(check_with_managers(daemon, site, /*writes=*/false));
   SKEP_TRY(checked);
   return lease ? lease->end() : Status();
 }

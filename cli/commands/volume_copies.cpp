@@ -97,7 +97,10 @@ Result<int> restore_volume(const Daemon& daemon, const CopyOptions& options,
   const bool is_new = !site.exists();
   if (options.replace) query += "&replace=1";
   if (site.kind != VolumeSite::Kind::cluster) warn_of_other_nodes(site, options);
-  if (options.stop) SKEP_TRY(check_restore(daemon, site, query));
+  // With --stop, the lease refuses a mere copy.
+  const bool may_be_copy = !options.stop && !is_new && site.kind != VolumeSite::Kind::cluster;
+  if (options.stop || may_be_copy) SKEP_TRY(check_restore(daemon, site, query));
+  if (may_be_copy) SKEP_TRY(check_with_managers(daemon, site, /*writes=*/true));
   const VolumeLease::Wish wish{.purpose = "a restore", .stops_users = options.stop, .writes = true};
   SKEP_TRY_ASSIGN(const std::optional<VolumeLease> lease,
                   lease_for_copy(daemon, wish, site, query));

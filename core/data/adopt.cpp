@@ -9,10 +9,6 @@
 namespace skep::data {
 namespace {
 
-bool is_in_cluster(const store::Row<model::Node>& node) {
-  return node && !node->has_left();
-}
-
 // A node that isn't committed yet has no time.
 bool has_joined_since(const model::Node& node, const model::Data& data) {
   return !node.meta.created_at ||
@@ -49,6 +45,12 @@ std::vector<DataRow> inherited_by(const store::View& view, model::NodeId node,
   std::vector<DataRow> rows = view.tagged<model::Data>(store::heir_tag(node, name));
   std::ranges::stable_sort(rows, std::greater(), &model::Data::since);
   return rows;
+}
+
+store::Row<model::Node> holder_of(const store::View& view, const model::DataCopy& copy) {
+  store::Row<model::Node> node = view.node(copy.node);
+  if (!is_in_cluster(node)) node = node_called(view, copy.hostname);
+  return is_in_cluster(node) ? node : nullptr;
 }
 
 store::Row<model::Node> node_called(const store::View& view, const std::string& hostname) {

@@ -21,6 +21,10 @@ std::vector<DataRow> left_under(const store::View& view, const std::string& host
 std::vector<DataRow> inherited_by(const store::View& view, model::NodeId node,
                                   const std::string& name);
 
+// The node that may have a copy now: its own, or else one that has joined under that one's host name. Null if
+// there is neither. Only the deletion of data asks this, so a host name earns no copy, and bars no node.
+store::Row<model::Node> holder_of(const store::View& view, const model::DataCopy& copy);
+
 // The node that a person means by a host name, or null. It prefers one that is still in the cluster.
 store::Row<model::Node> node_called(const store::View& view, const std::string& hostname);
 // Whether a person who names `hostname` may mean the node of `data`, which may have been removed.

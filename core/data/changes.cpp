@@ -27,19 +27,36 @@ bool is_claimed(const store::View& view, DataId id) {
 
 // Of a removed node's data, only that stays which a replica waits for, or about which a person must decide.
 bool is_needless(const store::View& view, const Data& row) {
-  if (!row.copies.empty() || is_claimed(view, row.id)) return false;
+  const auto has_holder = [&](const auto& copy) { return holder_of(view, copy) != nullptr; };
+  if (std::ranges::any_of(row.copies, has_holder) || is_claimed(view, row.id)) return false;
   return row.is_removed() || (!view.node(row.node) && (row.unwritten || !is_guarded(view, row)));
 }
 
 // A node that is only down still has data that was given up. Once no replica will come for it, it is a spare.
 bool has_left_a_spare(const store::View& view, const Data& row) {
-  const store::Row<model::Node> node = view.node(row.node);
-  return row.given_up && node && !node->has_left() && store::is_silent(view, row.node) &&
+  return row.given_up && is_in_cluster(view.node(row.node)) && store::is_silent(view, row.node) &&
          !row.shared && !row.unwritten && !model::names_a_bind(row.name) &&
          copy_on(row, row.node) == nullptr && !is_claimed(view, row.id);
 }
 
+// A machine that has left may join again with its disk, so its copy stays listed as a spare until the data is deleted.
+void follow_copies(const store::View& view, Data& row) {
+  for (model::DataCopy copy : std::vector(row.copies)) {
+    if (is_in_cluster(view.node(copy.node))) continue;
+    std::erase(row.copies, copy);
+    copy.state = model::DataCopy::State::spare;
+    const store::Row<model::Node> holder = holder_of(view, copy);
+    if (holder && (holder->id == row.node || copy_on(row, holder->id) != nullptr)) continue;
+    if (row.is_deleted()) {
+      if (!holder || with_copy_at(view, holder->id, row.name)) continue;
+      copy.node = holder->id;
+    }
+    row.copies.push_back(copy);
+  }
+}
+
 void save(store::Draft& draft, Data row) {
+  follow_copies(draft, row);
   if (has_left_a_spare(draft, row)) row.copies.push_back({row.node, row.hostname});
   if (is_needless(draft, row)) {
     draft.erase_data(row.id);
@@ -490,14 +507,14 @@ void set_driver(store::Draft& draft, DataId id, const model::VolumeDriverConfig&
 }
 
 void follow_node(store::Draft& draft, model::NodeId node, const std::string& hostname) {
-  const store::Row<model::Node> present = draft.node(node);
-  const bool is_gone = !present || present->has_left();
   std::vector<DataRow> rows = left_under(draft, hostname);
-  if (is_gone)
+  if (!is_in_cluster(draft.node(node)))
     std::ranges::copy(draft.tagged<Data>(store::data_node_tag(node)), std::back_inserter(rows));
   for (const DataRow& stored : rows) {
     edit(draft, stored->id, [&](Data& row) {
-      std::erase_if(row.copies, [&](const auto& copy) { return is_gone && copy.node == node; });
+      for (model::DataCopy& copy : row.copies) {
+        if (copy.node == node) copy.hostname = hostname;
+      }
       row.heir = heir_of(draft, row);
     });
   }

@@ -149,9 +149,10 @@ Result<model::OperationId> take_hold(store::Draft& draft, Operation hold, model:
     if (hold.writes && !hold.stops_users) SKEP_TRY(check_unused(draft, hold));
     SKEP_TRY(check_free(draft, hold));
     // A restore does without the work of a job: it overwrites that, or gives up its lost node.
-    if (hold.stops_users && !hold.writes && !store::is_silent(draft, hold.node))
-      SKEP_TRY(check_no_one_off(draft, hold));
-    if (hold.writes && !hold.cluster_volume) SKEP_TRY(check_not_a_copy(draft, hold));
+    if (!store::is_silent(draft, hold.node)) {
+      if (hold.stops_users && !hold.writes) SKEP_TRY(check_no_one_off(draft, hold));
+      if (hold.writes && !hold.cluster_volume) SKEP_TRY(check_not_a_copy(draft, hold));
+    }
     hold.id = {ids.next()};
     if (const auto row = draft.get(hold.cluster_volume)) {
       model::ClusterVolume volume = *row;

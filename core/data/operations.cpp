@@ -144,10 +144,7 @@ class Steps {
 
  private:
   bool is(Operation::Kind kind) const { return operation_.kind == kind; }
-  bool has_left() const {
-    const store::Row<model::Node> node = draft_.node(operation_.node);
-    return !node || node->has_left();
-  }
+  bool has_left() const { return !is_in_cluster(draft_.node(operation_.node)); }
 
   void enter(Operation::Step step) {
     operation_.step = step;
@@ -258,10 +255,9 @@ class Steps {
       const bool is_given_up = store::is_silent(draft_, row->node);
       if (!at(draft_, target->id, row->name) &&
           (is_given_up || copy_on(*row, target->id) != nullptr)) {
-        const store::Row<model::Node> former = draft_.node(row->node);
         // Its files may be the newer ones. Its node's mark stays live, so no move overwrites them.
         const bool keeps_files =
-            former && !former->has_left() && row->state == model::Data::State::live;
+            is_in_cluster(draft_.node(row->node)) && row->state == model::Data::State::live;
         hand_over(draft_, row->id, *target, keeps_files ? Left::spare : Left::unlisted, now_);
         continue;
       }

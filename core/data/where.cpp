@@ -79,7 +79,8 @@ std::map<model::NodeId, model::DataCopy> copies_in_the_way(const store::View& vi
   std::map<model::NodeId, model::DataCopy> all;
   for (const DataRow& row : view.tagged<Data>(store::copies_tag(name))) {
     for (const model::DataCopy& copy : row->copies) {
-      if (!row->is_deleted() || copy.state == model::DataCopy::State::standby)
+      if (is_in_cluster(view.node(copy.node)) &&
+          (!row->is_deleted() || copy.state == model::DataCopy::State::standby))
         all[copy.node] = copy;
     }
   }
@@ -96,8 +97,7 @@ store::Row<model::Node> node_of(const store::View& view, const Data& data) {
 }
 
 bool is_lost(const store::View& view, const Data& data) {
-  const store::Row<model::Node> node = view.node(data.node);
-  return data.state == Data::State::lost || !node || node->has_left();
+  return data.state == Data::State::lost || !is_in_cluster(view.node(data.node));
 }
 
 // --- by replica

@@ -16,6 +16,10 @@ using ClaimRow = store::Row<model::VolumeClaim>;
 // Whether the rows are in today's form. Until then older managers may read them, and nothing writes them.
 bool is_migrated(const store::View& view);
 
+inline bool is_in_cluster(const store::Row<model::Node>& node) {
+  return node && !node->has_left();
+}
+
 // --- by place
 
 // The data whose main copy has this name on this node, or null.

@@ -31,6 +31,7 @@ struct ContainerConfig {
   std::string network_of{};
   // If set, anonymous volumes get names with this prefix, and outlive the container.
   std::string anonymous_volume_prefix{};
+  std::string stack{};                          // of a task's service
   model::NodeId task_node{};                    // empty for a standalone container
   std::vector<std::string> expected_volumes{};  // local volumes that this node should have
   bool awaits_expected_volumes = false;         // wait while one of them is missing

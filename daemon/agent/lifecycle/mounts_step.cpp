@@ -53,15 +53,12 @@ class MountsStep final : public ContainerStep {
     SKEP_CO_TRY(co_await check_binds());
     std::vector<model::Mount> own = wanted();
     SKEP_CO_TRY(co_await make_room_for_socket(&own));
-    for (model::Mount& mount : own) {
-      if (mount.volume && is_guarded(mount.source))
-        mount.volume->labels[kGuardedLabel] = mount.source;
-    }
-    const std::vector<model::Mount> all =
+    std::vector<model::Mount> all =
         all_mounts(container_.config, own, parse_image_config(container_.stored.image_config));
-    for (const model::Mount& mount : all) {
+    for (model::Mount& mount : all) {
       drivers::ContainerMount made = runtime_mount(mount);
       if (mount.is_volume()) {
+        if (mount.volume) guard(mount);
         SKEP_CO_TRY(check_not_lost(mount));
         SKEP_CO_TRY(check_not_foreign(mount));
         warn_if_removed(mount);
@@ -122,8 +119,24 @@ class MountsStep final : public ContainerStep {
                     is_new ? " --replace" : ""));
   }
 
+  // Such a volume is named after its service, and two stacks may have a service of one name.
+  bool is_anonymous_of_stack(const std::string& volume) const {
+    const ContainerConfig& config = container_.config;
+    return !config.stack.empty() && !config.anonymous_volume_prefix.empty() &&
+           volume.starts_with(config.anonymous_volume_prefix + "-");
+  }
+
   bool is_guarded(const std::string& volume) const {
     return std::ranges::count(container_.config.spec.guarded_volumes, volume) > 0;
+  }
+
+  void guard(model::Mount& mount) const {
+    if (is_anonymous_of_stack(mount.source)) {
+      mount.volume->labels[model::kStackLabel] = container_.config.stack;
+    } else if (!is_guarded(mount.source)) {
+      return;
+    }
+    mount.volume->labels[kGuardedLabel] = mount.source;
   }
 
   // Keeps a scoped user's stack and any other apart if both declare a volume of one name, whichever
@@ -134,11 +147,13 @@ class MountsStep final : public ContainerStep {
     const Result<Volume> volume = container_.node.volumes.find(name);
     const std::string stack = mount.volume ? model::stack_name(mount.volume->labels) : "";
     if (!volume || stack.empty() || model::stack_name(volume->labels) == stack) return {};
-    if (is_guarded(name) ? is_expected(name)
-                         : model::label_value(volume->labels, kGuardedLabel) != name)
-      return {};
+    const bool is_anonymous = is_anonymous_of_stack(name);
+    if ((is_guarded(name) || is_anonymous) && is_expected(name)) return {};
+    if (!is_guarded(name) && model::label_value(volume->labels, kGuardedLabel) != name) return {};
     return fail(ErrorKind::conflict,
-                "the volume " + name + " is taken; choose another name, or declare it as external");
+                "the volume " + name + " is taken; " +
+                    (is_anonymous ? "give this service another name"
+                                  : "choose another name, or declare it as external"));
   }
 
   VolumeUser user_of(const std::string& volume) const {

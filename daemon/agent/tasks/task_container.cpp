@@ -142,6 +142,7 @@ TaskContainer task_container(const AssignedTask& assigned, const AgentOptions& o
       model::validate_image_reference("image", assigned.spec->container.image)};
   if (model::keeps_anonymous_volumes(assigned.service_labels))
     made.config.anonymous_volume_prefix = model::anonymous_volume_prefix(task);
+  made.config.stack = model::stack_name(assigned.service_labels);
   // Compose never stops a container for its health, so files for one machine rarely have a start
   // period that covers an installation or a migration.
   if (model::starts_as_in_compose(assigned.service_labels))

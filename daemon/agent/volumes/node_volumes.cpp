@@ -54,8 +54,8 @@ Status heed_mark(StoredVolume& row, const model::Mount& mount, const data::Mount
   if (row.mark.role == Role::copy || (row.mark.role == Role::leaving && !mounter.is_task))
     return fail(ErrorKind::conflict,
                 "volume " + row.name +
-                    " is a standby copy on this node; take it over with `skep standby promote`, or "
-                    "remove it with `skep volume rm`");
+                    " is a standby copy on this node; if `skep standby ls` lists it, take it over "
+                    "with `skep standby promote`, or else remove it with `skep volume rm`");
   if (!mount.read_only || row.mark.role == Role::leaving) row.mark.role = Role::live;
   return {};
 }
@@ -324,7 +324,11 @@ asio::awaitable<Status> NodeVolumes::erase_on_order(std::string name, data::Orde
   const async::NameLocks::Guard lock = co_await table_.lock(name);
   const StoredVolume* stored = table_.find(name);
   if (!stored) co_return Status();
-  SKEP_CO_TRY(data::check_removal(name, mark_of(*stored), order));
+  data::Mark mark = mark_of(*stored);
+  // The managers list a standby copy as a spare once its machine has left the cluster.
+  if (order.is_removed && stored->mark.role == model::VolumeMark::Role::copy)
+    mark.state = data::Mark::State::spare;
+  SKEP_CO_TRY(data::check_removal(name, mark, order));
   if (order.state == data::Mark::State::live)
     co_return co_await remove_locked(name, /*force=*/false);
   co_return co_await discard_locked(name, has_stopped);

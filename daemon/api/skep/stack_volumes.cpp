@@ -7,6 +7,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <nlohmann/json.hpp>
 
+#include "core/data/adopt.hpp"
 #include "core/data/owners.hpp"
 #include "core/data/where.hpp"
 #include "core/requests/stack_requests.hpp"
@@ -62,8 +63,11 @@ asio::awaitable<Status> check_made_for_stack(Context& context, const Request& re
 // cluster, and one that couldn't be asked to delete its spare copy. A standby's feature removes its own.
 std::set<std::string> leftovers_of(const store::View& whole, const model::Data& record) {
   std::set<std::string> hostnames;
-  const store::Row<model::Node> node = whole.node(record.node);
-  if (!record.is_removed() && (!node || node->has_left())) hostnames.insert(record.hostname);
+  if (!record.is_removed() && !data::is_in_cluster(whole.node(record.node)))
+    hostnames.insert(record.hostname);
+  for (const model::DataCopy& copy : record.copies) {
+    if (!data::holder_of(whole, copy)) hostnames.insert(copy.hostname);
+  }
   if (const Record now = whole.get(record.id)) {
     for (const model::DataCopy& copy : now->copies) {
       if (copy.state != model::DataCopy::State::standby) hostnames.insert(copy.hostname);
@@ -111,7 +115,7 @@ Answer remove_stack_volumes(Context& context, const Request& request, Exchange&)
   const auto find = [&]() -> Status {
     if (stack.empty() || !requests::read_stack(*store, stack).services.empty())
       return fail(ErrorKind::conflict, "stack " + stack + " has services; remove those first");
-    store->each<model::Data>([&](const Record& record) {
+    read.whole_store().each<model::Data>([&](const Record& record) {
       if (record->owner == stack && (!record->is_removed() || spare_of(*record) != nullptr))
         records.push_back(record);
     });

@@ -144,15 +144,16 @@ std::vector<Holder> Homes::successors(const Item& item) const {
   return all;
 }
 
-// The slots' numbers decide. If they differ, only one volume in the backup and one now leave no doubt.
+// The slots' numbers decide. If they differ, only one volume then and one now leave no doubt. A partial
+// backup may lack some, so its state is asked.
 data::DataRow Homes::only_claimed(const Item& item, const std::vector<Holder>& successors) const {
   const store::View& view = restore_.view;
   std::vector<data::DataRow> rows = claimed_by(view, successors, &data::is_current);
-  const auto is_held_namesake = [&](const Entry& one) {
-    return one.item.name == item.name && !one.item.holders.empty();
+  const auto was_held = [&](const data::DataRow& one) {
+    return !data::claims_on(restore_.saved, one->id).empty();
   };
   if (rows.empty() && !successors.empty() &&
-      std::ranges::count_if(restore_.manifest.entries, is_held_namesake) == 1) {
+      std::ranges::count_if(data::named(restore_.saved, item.name), was_held) == 1) {
     std::vector<Holder> replicas;
     for (const auto& claim : view.tagged<model::VolumeClaim>(store::claim_tag(item.name))) {
       if (std::ranges::count(successors, claim->service, &Holder::service) > 0)

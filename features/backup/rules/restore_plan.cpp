@@ -302,8 +302,11 @@ class RestorePlanner {
   }
 
   void evict(const std::string& volume, model::NodeId node) {
-    const model::Operation hold{
-        .volumes = {volume}, .node = node, .purpose = "a restore", .stops_users = true};
+    const model::Operation hold{.volumes = {volume},
+                                .node = node,
+                                .purpose = "a restore",
+                                .stops_users = true,
+                                .writes = true};
     if (view_.node(node) && std::ranges::count(plan_.evictions, hold) == 0)
       plan_.evictions.push_back(hold);
   }

@@ -217,8 +217,13 @@ class SavePlanner {
       return;
     }
     step.has_old_dump = true;
-    if (!spec) return;
     // Each dump is made in a task, which could write afterwards. So none is newer than the last task.
+    if (!spec) {
+      // A label on the volume itself says that the files of a removed service will do.
+      step.needs_dump |=
+          !data::service_of(view_, mount) && !step.item.labels.contains(std::string(kBackupLabel));
+      return;
+    }
     const bool is_its_data =
         step.item.kind != Item::Kind::local || model::is_global(spec->mode) ||
         std::ranges::count(step.item.holders, mount.service, &Holder::service) > 0;

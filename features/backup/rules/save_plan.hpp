@@ -49,7 +49,7 @@ struct Moment {
 // Why a step with `needs_dump` has no new dump.
 inline constexpr char kOldDumpAdvice[] =
     "its service has run since the last one, and has no task for the command; start it, or label "
-    "it skep.backup=pause";
+    "it skep.backup=pause (if it was removed, label or remove the volume)";
 
 struct SavePlan {
   std::vector<Moment> moments;

@@ -292,8 +292,12 @@ void save(store::Draft& draft, Standby row) {
     }
   }
   for (const model::DataCopy& copy : own->copies) {
-    if (copy.state == model::DataCopy::State::standby && !listed.contains(copy.node))
+    if (copy.state != model::DataCopy::State::standby || listed.contains(copy.node)) continue;
+    if (data::is_in_cluster(draft.node(copy.node))) {
       data::drop_copy(draft, id, copy.node);
+    } else {
+      data::set_copy(draft, id, {copy.node, copy.hostname});  // nobody has deleted it
+    }
   }
 }
 

@@ -274,6 +274,15 @@ def test_the_spare_of_a_removed_stack_does_not_block_its_next_deploy(project, sp
     assert (f"a copy of {volume} stays on {source}" in printed) == (spare == "unreached")
 
 
+def test_no_restore_fills_a_spare(project, tmp_path):
+    volume, source, target = deploy_on_a_worker(project)
+    node1.skep("volume move", volume, target)
+    node1.skep("volume backup", volume, tmp_path / "data.tar.zst")
+    for flags in ("--stop", ""):
+        node1.skep(f"volume restore --replace {flags} --node {source}", volume, tmp_path / "data.tar.zst", fails="has only a copy")
+    assert is_spare(volume, source)
+
+
 @pytest.mark.parametrize("left", ["by_no_copy", "by_volume_rm"])
 def test_a_removed_stack_leaves_no_copy(project, left):
     volume, source, target = deploy_on_a_worker(project)

@@ -63,13 +63,24 @@ Status Machines::note(const model::VolumeNews& news) {
 // --- tasks
 
 bool Machines::is_foreign(const model::Task& task, const model::Mount& mount, const Place& place) {
-  const std::string stack = mount.volume ? model::stack_name(mount.volume->labels) : "";
-  if (!disks.contains(place) || mount.source.empty() || stack.empty()) return false;
+  const std::string stack = model::stack_name(labels_for(task, mount, place));
+  if (!disks.contains(place) || stack.empty()) return false;
   const model::Labels& labels = extras[place].labels;
-  if (model::stack_name(labels) == stack) return false;
-  return lists(view().spec_of(task)->task.guarded_volumes, place.name)
-             ? !lists(task.expected_volumes, place.name)
-             : labels.contains(kGuardedLabel);
+  const bool is_guarded = lists(view().spec_of(task)->task.guarded_volumes, place.name);
+  if (model::stack_name(labels) == stack ||
+      ((is_guarded || mount.source.empty()) && lists(task.expected_volumes, place.name)))
+    return false;
+  return is_guarded || labels.contains(kGuardedLabel);
+}
+
+model::Labels Machines::labels_for(const model::Task& task, const model::Mount& mount,
+                                   const Place& place) const {
+  const store::Row<model::ServiceSpec> spec = view().spec_of(task);
+  model::Labels labels = mount.volume ? mount.volume->labels : model::Labels();
+  if (mount.source.empty()) labels[model::kStackLabel] = model::stack_name(spec->labels);
+  if (mount.source.empty() || lists(spec->task.guarded_volumes, place.name))
+    labels[kGuardedLabel] = "";
+  return labels;
 }
 
 // Creates the volume if it is missing. Binds and shares have no mark.
@@ -90,10 +101,8 @@ Status Machines::admit(const model::Task& task, const model::Mount& mount, const
   if (disks.try_emplace(place).second) {
     extras[place] = {
         .can_send = !task.volume_driver.empty() && !(mount.volume && mount.volume->driver),
-        .labels = mount.volume ? mount.volume->labels : model::Labels(),
+        .labels = labels_for(task, mount, place),
         .is_new = true};
-    if (lists(view().spec_of(task)->task.guarded_volumes, place.name))
-      extras[place].labels[kGuardedLabel] = "";
     removed_.erase(place);
     on_create(place);
   }

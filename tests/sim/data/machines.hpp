@@ -139,6 +139,8 @@ class Machines {
  private:
   model::NodeDescription description_of(model::NodeId id) const;
   void describe(model::NodeId id);
+  model::Labels labels_for(const model::Task& task, const model::Mount& mount,
+                           const Place& place) const;
   bool is_foreign(const model::Task& task, const model::Mount& mount, const Place& place);
   Status admit(const model::Task& task, const model::Mount& mount, const Place& place);
   bool has_predecessor(const Container& container) const;

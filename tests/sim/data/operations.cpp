@@ -159,7 +159,9 @@ Status Operations::obey(const Request& request, Fault fault) {
   if (action.kind == data::Action::Kind::mark) {
     SKEP_TRY_ASSIGN(extras.data, data::obey(action.volume, extras.data, action.order));
   } else if (action.kind == data::Action::Kind::remove) {
-    SKEP_TRY(data::check_removal(action.volume, extras.data, action.order));
+    data::Mark mark = extras.data;
+    if (action.order.is_removed && machines_.is_copy(place)) mark.state = MarkState::spare;
+    SKEP_TRY(data::check_removal(action.volume, mark, action.order));
     machines_.erase(place);
   } else if (!extras.can_send) {
     SKEP_TRY(machines_.check_room(action.node));
