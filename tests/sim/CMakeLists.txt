@@ -37,7 +37,7 @@ set(SKEP_HEADERS test)
 skep_suite(test_sim journal_test.cpp linearizability_test.cpp LINK skep_sim_parts TEST sim_parts)
 target_compile_options(test_sim PRIVATE "SHELL:-O0")  # CMake would drop a repeated plain option
 
-skep_sim_test(sim_data 500 50 skep_sim_data --from 1)
+skep_sim_test(sim_data 500 50 skep_sim_data)
 skep_sim_test(sim_updates 2000 50 skep_sim_updates)
 # Regression: a stop-first update followed by a start-first one put two replicas on a node limited to one.
 add_test(NAME sim_updates_order_changes COMMAND skep_sim_updates 868090953862)

@@ -201,8 +201,8 @@ void Ledger::check_start(const model::Task& task, const model::Mount& mount, con
     return std::ranges::count(view().cluster()->users, name, &model::User::name) > 0;
   };
   for (const uint64_t token : found) {
-    // Only a stack's key makes its volumes its own. A new cluster has none until its restore has ended.
-    if (!has_key(stack) && !has_key(tokens_[token].stack)) continue;
+    // access.md: as in Docker, administrators' stacks that give a volume the same name share it.
+    if (!mount.source.empty() && !has_key(stack) && !has_key(tokens_[token].stack)) continue;
     if (stack == "guest" || tokens_[token].stack == stack || tokens_[token].stack == "guest")
       continue;
     check(false,
