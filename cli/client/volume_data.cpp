@@ -259,7 +259,12 @@ Status VolumeLease::end() const {
 Result<std::optional<VolumeLease>> lease_for_copy(const Daemon& daemon, VolumeLease::Wish wish,
                                                   VolumeSite& site, std::string& query) {
   const bool of_cluster = site.kind == VolumeSite::Kind::cluster;
-  if (!of_cluster && (!wish.stops_users || site.node.empty())) return std::nullopt;
+  // Only the managers know whether the volume is live elsewhere.
+  const bool fills_copy = wish.writes && site.kind == VolumeSite::Kind::spare;
+  if (fills_copy && site.node.empty())
+    return fail(ErrorKind::conflict, site.hostname + " has only a copy of volume " + site.name +
+                                         "; run this on a manager, or remove that copy first");
+  if (!of_cluster && !fills_copy && (!wish.stops_users || site.node.empty())) return std::nullopt;
   wish.volumes = {site.name};
   if (!of_cluster) wish.node = site.node;
   SKEP_TRY_ASSIGN(VolumeLease lease, VolumeLease::take(daemon, wish));
@@ -271,21 +276,17 @@ Result<std::optional<VolumeLease>> lease_for_copy(const Daemon& daemon, VolumeLe
   return std::optional(std::move(lease));
 }
 
-Status check_with_managers(const Daemon& daemon, const VolumeSite& site, bool writes) {
-  if (site.node.empty()) return {};
-  const Result<VolumeLease> lease = VolumeLease::take(
-      daemon,
-      {.volumes = {site.name}, .node = site.node, .purpose = "a restore", .writes = writes});
-  if (lease) return lease->end();
-  return lease.error().kind == ErrorKind::conflict ? fail(lease.error()) : Status();
-}
-
 Status check_restore(const Daemon& daemon, VolumeSite site, std::string query) {
   SKEP_TRY_ASSIGN(const std::optional<VolumeLease> lease,
                   lease_for_copy(daemon, {.purpose = "a restore"}, site, query));
   const Result<Json> checked = site.daemon.post(site.path("check?" + query));
-  // A node knows only that a volume is held. The managers know for what, and say so to a second taker.
-  if (!checked && !lease) SKEP_TRY(check_with_managers(daemon, site, /*writes=*/false));
+  if (!checked && !lease && !site.node.empty()) {
+    // A node knows only that a volume is held. The managers know for what, and say so to a second taker.
+    const Result<VolumeLease> second = VolumeLease::take(
+        daemon, {.volumes = {site.name}, .node = site.node, .purpose = "a restore"});
+    if (second) SKEP_TRY(second->end());
+    if (!second && second.error().kind == ErrorKind::conflict) return fail(second.error());
+  }
   SKEP_TRY(checked);
   return lease ? lease->end() : Status();
 }

@@ -97,9 +97,6 @@ class VolumeLease {
 
 // Checks that a restore would be accepted, before any container that uses the volume is stopped.
 Status check_restore(const Daemon& daemon, VolumeSite site, std::string query);
-// Fails if the managers would refuse a lease on the local volume. A node's own volumes can be restored without
-// a leader, so nothing else is an error.
-Status check_with_managers(const Daemon& daemon, const VolumeSite& site, bool writes);
 
 // Reserves the volume with a lease if the backup or restore needs one: always for a cluster volume,
 // and for a local volume if its tasks must be stopped. For a cluster volume, also points `site` at

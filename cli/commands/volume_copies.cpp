@@ -97,10 +97,7 @@ Result<int> restore_volume(const Daemon& daemon, const CopyOptions& options,
   const bool is_new = !site.exists();
   if (options.replace) query += "&replace=1";
   if (site.kind != VolumeSite::Kind::cluster) warn_of_other_nodes(site, options);
-  // With --stop, the lease refuses a mere copy.
-  const bool may_be_copy = !options.stop && !is_new && site.kind != VolumeSite::Kind::cluster;
-  if (options.stop || may_be_copy) SKEP_TRY(check_restore(daemon, site, query));
-  if (may_be_copy) SKEP_TRY(check_with_managers(daemon, site, /*writes=*/true));
+  if (options.stop) SKEP_TRY(check_restore(daemon, site, query));
   const VolumeLease::Wish wish{.purpose = "a restore", .stops_users = options.stop, .writes = true};
   SKEP_TRY_ASSIGN(const std::optional<VolumeLease> lease,
                   lease_for_copy(daemon, wish, site, query));
@@ -223,7 +220,7 @@ Result<int> forget_volume(const Daemon& daemon, const std::string& argument) {
   for (const Json& row : list) {
     SKEP_TRY(daemon.del(path + "&node=" + text_at(row, "/Node")));
     say("Forgot " + name + " of " + text_at(row, "/Hostname") +
-        ". No file was deleted. Later backups have it only if a service mounts it there.");
+        ". Its files there stay. Later backups have it only if a service mounts it there.");
   }
   return 0;
 }

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/rules/mounts.hpp"
 #include "core/store/tags.hpp"
 
 namespace skep::data {
@@ -44,6 +45,17 @@ std::vector<DataRow> inherited_by(const store::View& view, model::NodeId node,
                                   const std::string& name) {
   std::vector<DataRow> rows = view.tagged<model::Data>(store::heir_tag(node, name));
   std::ranges::stable_sort(rows, std::greater(), &model::Data::since);
+  return rows;
+}
+
+bool may_be_on_heir(const model::Data& data) {
+  return data.heir && data.state == model::Data::State::live && !data.shared &&
+         !model::names_a_bind(data.name);
+}
+
+std::vector<DataRow> left_to_heirs(const store::View& view) {
+  std::vector<DataRow> rows = view.tagged<model::Data>(store::heir_tag({}, ""));
+  std::erase_if(rows, [](const DataRow& row) { return !may_be_on_heir(*row); });
   return rows;
 }
 

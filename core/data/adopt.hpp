@@ -1,8 +1,8 @@
 // The only code that matches data with a node by a host name.
 //
 // A machine that leaves the cluster and joins again is a new node with its old name. So is any worker that
-// chooses that name. Such a node becomes the *heir* of the data: the data's tasks go there, and wait until
-// the node's own mark shows that it has it. Only then does the main copy count as being there. Until then
+// chooses that name. Such a node becomes the *heir* of the data: the data's tasks go there, and the leader
+// asks for its mark. Only if that has the data's id does the main copy count as being there. Until then
 // the data is lost, and no restore or move sends files to the heir unless a person names it. Pure; any thread.
 //
 // The rules: docs/internals/data.md#host-names
@@ -20,6 +20,11 @@ std::vector<DataRow> left_under(const store::View& view, const std::string& host
 // The data of this name, removed or not, whose heir `node` is.
 std::vector<DataRow> inherited_by(const store::View& view, model::NodeId node,
                                   const std::string& name);
+
+// Whether the data has an heir, and files that the heir's mark could show.
+bool may_be_on_heir(const model::Data& data);
+// All such data.
+std::vector<DataRow> left_to_heirs(const store::View& view);
 
 // The node that may have a copy now: its own, or else one that has joined under that one's host name. Null if
 // there is neither. Only the deletion of data asks this, so a host name earns no copy, and bars no node.

@@ -142,7 +142,7 @@ void settle_on(store::Draft& draft, Data row, const model::Node& node, model::Wa
   drop_other_copies(draft, row, node.id);
   row.node = node.id;
   row.hostname = node.description.hostname;
-  row.state = State::live;
+  if (row.state != State::lost) row.state = State::live;  // only a person ends a loss
   arrive(draft, std::move(row), now);
 }
 
@@ -151,6 +151,7 @@ void settle_on_heir(store::Draft& draft, Data row, model::WallTime now) {
   const store::Row<model::Node> heir = draft.node(row.heir);
   if (const DataRow there = at(draft, heir->id, row.name)) {
     inherit(row, *there);
+    if (there->filled || there->mounts.empty()) row.state = State::live;  // a person has made it
     row.filled |= there->filled;
     row.unwritten &= !there->filled;
   }
@@ -397,6 +398,16 @@ void follow_task(store::Draft& draft, const Task& task, Start start, model::Wall
 // A stack that has taken the service over from `docker stack deploy` gets its volumes too.
 void follow_service(store::Draft& draft, const model::ServiceSpec& before,
                     const model::ServiceSpec& after) {
+  // A volume that the stack calls external is no longer its own, whichever of its services has mounted it.
+  for (const model::Mount& mount : after.task.container.mounts) {
+    if (after.owner.empty() || mount.type != model::MountType::volume || mount.source.empty() ||
+        (mount.volume && model::stack_name(mount.volume->labels) == after.owner))
+      continue;
+    for (const DataRow& stored : draft.tagged<Data>(store::name_tag(mount.source))) {
+      if (stored->name == mount.source && stored->owner == after.owner)
+        edit(draft, stored->id, [](Data& row) { row.owner.clear(); });
+    }
+  }
   for (const DataRow& stored : mounted_by(draft, after.name)) {
     edit(draft, stored->id, [&](Data& row) {
       const auto mount = std::ranges::find(row.mounts, after.name, &model::ServiceMount::service);
@@ -495,6 +506,12 @@ Status note(store::Draft& draft, const model::VolumeNews& news, model::IdSource&
   const Data& told = news.record;
   SKEP_TRY(model::validate_data_name(told.name));
   if (news.kind == model::VolumeNews::Kind::removed) return note_removal(draft, told);
+  if (news.kind == model::VolumeNews::Kind::made && told.id) {
+    if (const DataRow row = draft.get(told.id);
+        row && may_be_on_heir(*row) && row->heir == told.node)
+      settle_on_heir(draft, *row, now);
+    return {};
+  }
   if (news.kind != model::VolumeNews::Kind::gone) return note_files(draft, news, ids, now);
   const DataRow row = at(draft, told.node, told.name);
   if (row && row->state == State::live && (!told.id || told.id == row->id))
@@ -558,6 +575,7 @@ void hand_over(store::Draft& draft, DataId id, const model::Node& to, Left left,
   }
   note_move(draft, id, row.hostname);
   if (left == Left::spare) row.copies.push_back({row.node, row.hostname});
+  if (left == Left::unlisted) row.state = State::live;  // its files don't come from there
   row.epoch = next_epoch(row, now);
   settle_on(draft, std::move(row), to, now);
   for (const DataRow& other : inherited_by(draft, to.id, draft.get(id)->name))

@@ -41,8 +41,8 @@ void release(store::Draft& draft, model::VolumeClaimId id);
 
 // --- what people and nodes say
 
-// Ignores news of a cluster volume or a tmpfs. Errors: invalid; not_found if the node is gone; conflict if the
-// data is to go while a task uses it.
+// Ignores news of a cluster volume or a tmpfs. `made` with an id says that the data's heir has shown that id.
+// Errors: invalid; not_found if the node is gone; conflict if the data is to go while a task uses it.
 Status note(store::Draft& draft, const model::VolumeNews& news, model::IdSource& ids,
             model::WallTime now);
 // A node has said which driver the data has.

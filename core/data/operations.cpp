@@ -40,6 +40,15 @@ Status check_room(const store::View& view, const Operation& operation, const std
       copy != copies.end() && copy->second.state == DataCopy::State::standby)
     return fail(ErrorKind::conflict, target + " has a standby copy of volume " + name +
                                          "; see `skep standby ls`, or choose another node");
+  if (const DataRow other = with_copy_at(view, operation.to, name); other && !other->is_deleted()) {
+    const bool is_needed = other->given_up || is_lost(view, *other);
+    if ((is_needed || operation.kind == Operation::Kind::redirect) &&
+        std::ranges::count(sought_on(view, operation.node), other->id, &model::Data::id) == 0)
+      return fail(ErrorKind::conflict,
+                  fmt::format("{0} has a spare copy of another volume {1}; choose another node, or "
+                              "delete that with `skep --node {0} volume rm {1}`",
+                              target, name));
+  }
   const DataRow there = at(view, operation.to, name);
   if (operation.kind != Operation::Kind::move || !there) return {};
   for (const store::Row<model::Task>& task : tasks_using(view, *there)) {

@@ -240,8 +240,10 @@ class Admission {
     const auto is_foreign = [&](const store::Row<model::Data>& record) {
       return record->owner != stack_ && !(record->owner.empty() && is_guarded_.contains(name));
     };
+    // Removed data may have left a copy, which would have to make way.
     if (store::volume_named(whole_, name) ||
-        std::ranges::any_of(data::named(whole_, name), is_foreign))
+        std::ranges::any_of(data::named(whole_, name), is_foreign) ||
+        std::ranges::any_of(whole_.tagged<model::Data>(store::copies_tag(name)), is_foreign))
       note_taken("volume", name);
   }
 

@@ -189,11 +189,15 @@ void expect_volumes(store::Draft& draft, Task& task, ExpectedVolumes expected,
 }
 
 // See Task::volume_driver. `spec` is the service's current one.
-std::string volume_driver_for(const model::ServiceSpec& spec, const PlacementGroup& group) {
+std::string volume_driver_for(const store::View& view, const model::ServiceSpec& spec,
+                              const PlacementGroup& group) {
+  const store::Row<model::Service> source =  // of a one-off command
+      view.service_by_name(model::label_value(spec.labels, model::kAttendedLabel));
   const auto needs = [](const auto& one) {
     return model::needs_snapshots(one.second.spec->labels);
   };
-  const bool any = model::needs_snapshots(spec.labels) || std::ranges::any_of(group.members, needs);
+  const bool any = model::needs_snapshots(source ? view.spec_of(*source)->labels : spec.labels) ||
+                   std::ranges::any_of(group.members, needs);
   return std::string(any ? model::kSnapshotVolumeDriver : "");
 }
 
@@ -563,7 +567,7 @@ class SpecPass {
   store::Row<model::ServiceSpec> current_;  // the service's spec; that of the tasks may be older
   PlacementGroup group_;
   GroupSite site_;
-  const std::string volume_driver_ = volume_driver_for(*current_, group_);
+  const std::string volume_driver_ = volume_driver_for(draft_, *current_, group_);
   Placed placed_;
   Refusals unsuitable_;  // from nodes_to_avoid()
   // The cached result of nodes_to_avoid(), for placing the first task of a group.
@@ -622,7 +626,8 @@ bool share_place(store::Draft& draft, const Task& old, const Task& next, model::
   placed.start_at = now;
   placed.start_after = old.id;
   placed.volumes = demand.volumes.volumes;
-  placed.volume_driver = volume_driver_for(*draft.spec_of(*draft.service(next.service)), group);
+  placed.volume_driver =
+      volume_driver_for(draft, *draft.spec_of(*draft.service(next.service)), group);
   ExpectedVolumes expected{old.expected_volumes,
                            old.awaits_expected_volumes && old.status.state < TaskState::starting};
   expected.add_shared(draft, next, site);

@@ -173,8 +173,9 @@ Tags tags_of(const View&, const model::VolumeClaim& claim) {
 Tags tags_of(const View&, const model::Data& data) {
   Tags tags = {name_tag(data.name), place_tag(data.node, data.name), data_node_tag(data.node),
                data_host_tag(data.hostname)};
-  if (data.heir)
-    tags.insert(tags.end(), {data_node_tag(data.heir), heir_tag(data.heir, data.name)});
+  if (data.heir)  // the last tag finds all data with an heir
+    tags.insert(tags.end(),
+                {data_node_tag(data.heir), heir_tag(data.heir, data.name), heir_tag({}, "")});
   if (!data.copies.empty()) tags.push_back(copies_tag(data.name));
   for (const model::DataCopy& copy : data.copies) tags.push_back(data_node_tag(copy.node));
   for (const model::ServiceMount& mount : data.mounts) {

@@ -68,7 +68,13 @@ class VolumeRecords final : public Module {
   void on_service(const store::View& view, const Change<model::Service>& change) override {
     const store::Row<model::ServiceSpec> before =
         change.before ? view.spec_of(*change.before) : nullptr;
-    if (!before) return;
+    if (!before) {
+      const store::Row<model::ServiceSpec> first =
+          change.after ? view.spec_of(*change.after) : nullptr;
+      if (first && !first->owner.empty() && !first->task.container.mounts.empty())
+        changed_specs_.push_back({first, first});
+      return;
+    }
     const store::Row<model::ServiceSpec> last = change.after ? view.spec_of(*change.after) : before;
     if (!change.after ||
         (last != before &&

@@ -102,7 +102,7 @@ class MountsStep final : public ContainerStep {
   }
 
   // Fails if this machine has rejoined the cluster as a new node, and no longer has a volume that
-  // earlier tasks of this replica used here. An empty one that another task has created since then
+  // earlier tasks of this replica used here. An empty one that another container has created since then
   // doesn't count. The error counts as temporary, so the task waits for the volume instead of
   // failing, whatever its restart policy.
   Status check_not_lost(const model::Mount& mount) const {
@@ -115,7 +115,7 @@ class MountsStep final : public ContainerStep {
         fmt::format("waiting for volume {0}, which {1} lacks since it joined again{2}; to start "
                     "from a backup: skep volume restore --stop{3} --node {1} {0} FILE; to "
                     "start empty: skep --node {1} volume create {0}",
-                    name, node, is_new ? " (another task has created a new one)" : "",
+                    name, node, is_new ? " (another container has created a new one)" : "",
                     is_new ? " --replace" : ""));
   }
 

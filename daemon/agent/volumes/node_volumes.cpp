@@ -40,6 +40,9 @@ drivers::PublishVolume publish_request_of(const StoredVolume& row, const std::st
   return holding;
 }
 
+// Stands for the node's id in a volume that a standalone container has created, until a task mounts that.
+constexpr char kCreatedWithoutTask[] = "any";
+
 Error no_such_volume(std::string_view name) {
   return Error{ErrorKind::not_found, "get " + std::string(name) + ": no such volume"};
 }
@@ -155,7 +158,8 @@ asio::awaitable<Result<Volume>> NodeVolumes::create(VolumeSpec wish) {
 
 bool NodeVolumes::is_new_on(std::string_view name, model::NodeId node) const {
   const StoredVolume* stored = table_.find(name);
-  return stored && stored->created_for_task_on == node.str();
+  return stored && (stored->created_for_task_on == node.str() ||
+                    stored->created_for_task_on == kCreatedWithoutTask);
 }
 
 asio::awaitable<Status> NodeVolumes::accept(std::string name, bool releases_hold) {
@@ -471,6 +475,7 @@ asio::awaitable<Result<StoredVolume>> NodeVolumes::admit(std::string container, 
   }
   VolumeSpec wish = wish_of(name, mount);
   if (!mount.source.empty()) wish.preferred_driver = user.preferred_driver;
+  const bool is_new = table_.find(name) == nullptr;
   Result<StoredVolume> row = co_await ensure(
       std::move(wish), mount.source.empty() ? container : std::string(), user.task_node);
   if (!row) co_return fail(row.error().within("create " + name));
@@ -479,6 +484,8 @@ asio::awaitable<Result<StoredVolume>> NodeVolumes::admit(std::string container, 
   SKEP_CO_TRY_ASSIGN(const data::Admission admission, decide(*row));
   set_mark(*row, admission.mark);
   row->labels.erase(kMovedHereLabel);
+  if (is_new || row->created_for_task_on == kCreatedWithoutTask)
+    row->created_for_task_on = user.task_node ? user.task_node.str() : kCreatedWithoutTask;
   co_return row;
 }
 

@@ -16,6 +16,7 @@
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/remote/node_client.hpp"
+#include "daemon/api/skep/volume_heirs.hpp"
 #include "daemon/api/skep/volume_operations.hpp"
 #include "sdk/os/json.hpp"
 
@@ -85,8 +86,11 @@ const model::DataCopy* spare_of(const model::Data& record) {
 // Returns the leftovers.
 asio::awaitable<Result<std::set<std::string>>> remove_data(Context& context, const Request& request,
                                                            Record record) {
+  if (data::may_be_on_heir(*record)) SKEP_CO_TRY(co_await ask_heir(context, record));
   LargeRead read = co_await LargeRead::begin(context);
   SKEP_CO_TRY_ASSIGN(const store::View* visible, read.store());
+  if (const Record now = read.whole_store().get(record->id); now && now->node == record->heir)
+    record = now;
   const bool is_lost = data::is_lost(read.whole_store(), *record);
   const auto check = [&] { return check_removable(read.whole_store(), *visible, *record); };
   if (!record->is_removed()) SKEP_CO_TRY(co_await read.run(check));

@@ -23,7 +23,7 @@ NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(VolumeOrder, volume, order.id.bi
                                                 order.adopts, order.is_removed, settings,
                                                 replaces_upload, bytes, files)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(VolumeOutcome, error, is_busy, exists, is_local,
-                                                is_spare, settings, bytes, files)
+                                                is_spare, data, settings, bytes, files)
 
 namespace {
 
@@ -79,6 +79,7 @@ class OrderTaker {
                                               of_driver) == model::Storage::local;
     outcome_.is_spare = volume->data.state == data::Mark::State::spare ||
                         volume->mark.role == model::VolumeMark::Role::copy;
+    outcome_.data = volume->data.id.str();
     outcome_.settings = {volume->driver, volume->options, volume->labels};
     return {};
   }

@@ -40,6 +40,7 @@ struct VolumeOutcome {
   bool exists = false;
   bool is_local = false;
   bool is_spare = false;
+  std::string data{};  // the id in its mark
   VolumeSettings settings{};
   // From `measure`.
   uint64_t bytes = 0;

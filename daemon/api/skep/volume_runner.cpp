@@ -9,6 +9,7 @@
 #include "core/data/operations.hpp"
 #include "core/rules/mounts.hpp"
 #include "core/store/volumes.hpp"
+#include "daemon/api/skep/volume_heirs.hpp"
 #include "daemon/api/skep/volume_orders.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/async/spawn.hpp"
@@ -324,6 +325,7 @@ asio::awaitable<void> run_step(Context& context, model::Operation operation,
 }  // namespace
 
 asio::awaitable<void> run_operations(Context& context, async::CoroutineGroup& group) {
+  group.start(ask_heirs(context));
   const auto running = std::make_shared<std::set<StepKey>>();
   while (true) {
     bool has_work = false;

@@ -285,6 +285,15 @@ def test_what_is_outside_needs_a_grant_and_the_refusal_prints_it(vault):
 
 
 @pytest.mark.endurance
+def test_the_last_copy_of_a_removed_volume_keeps_its_name_taken(vault):
+    node1.skep("--node node2 volume create shop_e_data")
+    node1.skep("volume move shop_e_data node1")
+    node1.skep("volume rm shop_e_data")
+    deploy(with_volume("e_data"), fails="the volume shop_e_data is taken")
+    node1.skep("--node node2 volume rm shop_e_data")
+
+
+@pytest.mark.endurance
 def test_no_name_or_label_makes_an_object_the_stacks_own(vault):
     """The volume b_data of the stack shop is the volume data of the stack shop_b."""
     deploy_as_admin("shop_b", stack_file("vault"))

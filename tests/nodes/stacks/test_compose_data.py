@@ -204,7 +204,7 @@ def test_on_a_replaced_machine_a_replica_does_not_take_another_services_new_volu
 
     for name in names:
         manager.docker(f"service scale -d {name}=1")
-        eventually(lambda: any("another task has created" in one["Status"].get("Err", "") for one in manager.tasks(name)))
+        eventually(lambda: any("another container has created" in one["Status"].get("Err", "") for one in manager.tasks(name)))
     manager.skep(f"volume restore --stop --replace --node {worker.name} restored", backup)
     manager.skep(f"--node {worker.name} volume create emptied")
     for name in names:

@@ -64,3 +64,27 @@ def test_an_anonymous_volume_that_the_managers_have_forgotten_stays_its_stacks()
     node1.wait_for_task("shop_test_db", "is taken; give this service another name")
     node1.skep("stack rm shop_test")
     deploy("shop", node2, service="test_db", volume="/data", labels=keep)
+
+
+def test_volumes_without_a_task_are_found_again():
+    for stack in ("stopped", "removed"):
+        deploy(stack, node2)
+    node1.skep("stack stop stopped")
+    node1.skep("stack rm removed")
+    leave(node2)
+    join(node2)
+    assert "stays" not in node1.skep("stack rm --volumes removed", stderr=-2)
+    assert not has(node2, "removed_data")
+    now = node1.get("/nodes/node2")["ID"]
+    eventually(lambda: [one["Node"] for one in node1.get("/skep/v1/volume-records?name=stopped_data")], [now])
+
+
+def test_a_look_into_a_missing_volume_does_not_start_its_service_empty():
+    deploy("wiped", node2)
+    leave(node2)
+    eventually(lambda: node2.skep("volume rm wiped_data"))
+    node2.skep(f"run --rm -v wiped_data:/data:ro {BUSYBOX} ls /data")
+    join(node2)
+    node1.wait_for_task("wiped_db", "another container has created a new one")
+    node1.skep("--node node2 volume create wiped_data")
+    eventually(lambda: node1.running("wiped_db"))

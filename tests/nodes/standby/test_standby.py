@@ -58,6 +58,16 @@ def test_a_replica_switches_over_is_promoted_and_loses_its_standby():
 
 
 @pytest.mark.endurance
+def test_a_command_that_is_the_first_to_mount_a_volume_gives_it_the_driver_for_snapshots():
+    rules = {"replicas": 0, "labels": {"skep.standby": "5s"}, "placement": {"constraints": ["node.hostname==node2"]}}
+    file = {"services": {"db": {"image": BUSYBOX, "volumes": ["data:/data"], "deploy": rules}}, "volumes": {"data": None}}
+    node1.skep("stack deploy -c - seeded", input=json.dumps(file))
+    node1.skep("stack run seeded db true", input="")
+    assert node2.get("/volumes/seeded_data")["Driver"] == "volume-btrfs"
+    node1.skep("stack rm --volumes seeded")
+
+
+@pytest.mark.endurance
 def test_a_volume_with_data_is_converted_by_one_command():
     serve("old", options="")
     inside("old", "mkdir /data/folder; echo kept >/data/folder/file; ln /data/folder/file /data/link; chown 70 /data")

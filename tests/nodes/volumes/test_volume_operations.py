@@ -280,7 +280,29 @@ def test_no_restore_fills_a_spare(project, tmp_path):
     node1.skep("volume backup", volume, tmp_path / "data.tar.zst")
     for flags in ("--stop", ""):
         node1.skep(f"volume restore --replace {flags} --node {source}", volume, tmp_path / "data.tar.zst", fails="has only a copy")
+    source.skep("volume restore --replace", volume, tmp_path / "data.tar.zst", fails="has only a copy")
     assert is_spare(volume, source)
+
+
+def test_a_volume_that_becomes_external_under_a_new_service_name_stays(project):
+    volume, home, _ = deploy_on_a_worker(project)
+    project.services["pg"] = project.services.pop("db")
+    project.services["pg"]["deploy"]["replicas"] = 0
+    project.volumes["data"] = {"external": True, "name": volume}
+    project.deploy("--prune")
+    node1.skep("stack rm --volumes", project.name)
+    assert volume in home.skep("volume ls -q").split()
+    project.deploy()
+
+
+def test_no_replica_is_sent_to_the_spare_of_another(cluster):
+    node1.set_availability(node1, "pause")
+    node1.skep("service create --name twins --replicas 2 --replicas-max-per-node 1 --label skep.volumes=pin --stop-signal KILL "
+               f"--update-monitor 100ms --mount src=twin,dst=/data {BUSYBOX} sleep 1d")
+    node1.set_availability(node1, "active")
+    node1.skep("volume move --node node2 twin node1")
+    node1.skep("volume move --no-copy --node node3 twin node2", fails="node2 has a spare copy of another volume twin")
+    node1.skep("service rm twins")
 
 
 @pytest.mark.parametrize("left", ["by_no_copy", "by_volume_rm"])

@@ -4,6 +4,7 @@
 
 #include <fmt/core.h>
 
+#include "core/data/adopt.hpp"
 #include "core/data/moves.hpp"
 #include "core/store/volumes.hpp"
 
@@ -60,6 +61,13 @@ bool Operations::is_current(const Run& run) const {
 
 bool Operations::step() {
   bool has_work = false;
+  for (const data::DataRow& row : data::left_to_heirs(machines_.view())) {  // as volume_heirs.cpp
+    const Place place{row->heir, row->name};
+    if (!store::is_silent(machines_.view(), row->heir) && machines_.disks.contains(place) &&
+        machines_.extras[place].data.id == row->id && !machines_.is_spare(place) &&
+        !machines_.is_copy(place))
+      must(machines_.note({.record = {.id = row->id, .name = row->name, .node = row->heir}}));
+  }
   running_.remove_if([this](const Run& run) { return !is_current(run); });
   machines_.view().each<Operation>([&](const store::Row<Operation>& row) {
     has_work |= row->kind != Operation::Kind::hold && !row->has_ended();
