@@ -33,6 +33,7 @@ class Day {
     standbys_.trace = [this](const std::string& text) { trace("  " + text); };
     standbys_.steps_before_crash = [this](size_t steps) { return random_.below(steps + 1); };
     standbys_.on_hand_over = std::bind_front(&Day::follow_hand_over, this);
+    operations_.on_found = std::bind_front(&Ledger::follow_move, &ledger_);
     operations_.on_commit = std::bind_front(&Day::follow_operation, this);
     backups_.meanwhile = std::bind_front(&Day::meanwhile, this);
     list_steps();

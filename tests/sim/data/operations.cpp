@@ -63,10 +63,12 @@ bool Operations::step() {
   bool has_work = false;
   for (const data::DataRow& row : data::left_to_heirs(machines_.view())) {  // as volume_heirs.cpp
     const Place place{row->heir, row->name};
-    if (!store::is_silent(machines_.view(), row->heir) && machines_.disks.contains(place) &&
-        machines_.extras[place].data.id == row->id && !machines_.is_spare(place) &&
-        !machines_.is_copy(place))
-      must(machines_.note({.record = {.id = row->id, .name = row->name, .node = row->heir}}));
+    if (store::is_silent(machines_.view(), row->heir) || !machines_.disks.contains(place) ||
+        machines_.extras[place].data.id != row->id || machines_.is_spare(place) ||
+        machines_.is_copy(place))
+      continue;
+    must(machines_.note({.record = {.id = row->id, .name = row->name, .node = row->heir}}));
+    on_found({row->node, row->name}, row->heir);
   }
   running_.remove_if([this](const Run& run) { return !is_current(run); });
   machines_.view().each<Operation>([&](const store::Row<Operation>& row) {

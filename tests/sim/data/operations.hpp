@@ -28,6 +28,8 @@ class Operations {
 
   // Called when an operation has taken effect.
   std::function<void(const model::Operation&)> on_commit = [](const model::Operation&) {};
+  // A machine that has joined again has shown the data of its former node.
+  std::function<void(const Place&, model::NodeId)> on_found = [](const Place&, model::NodeId) {};
 
  private:
   // One step of one operation.
