@@ -574,8 +574,12 @@ void hand_over(store::Draft& draft, DataId id, const model::Node& to, Left left,
     for (const ClaimRow& claim : claims_on(draft, other->id)) release(draft, claim->id);
   }
   note_move(draft, id, row.hostname);
-  if (left == Left::spare) row.copies.push_back({row.node, row.hostname});
-  if (left == Left::unlisted) row.state = State::live;  // its files don't come from there
+  if (left == Left::spare) {
+    drop_other_copies(draft, row, row.node);  // a standby may have been meant to replace an upload
+    row.copies.push_back({row.node, row.hostname});
+  } else {
+    row.state = State::live;  // its files don't come from there
+  }
   row.epoch = next_epoch(row, now);
   settle_on(draft, std::move(row), to, now);
   for (const DataRow& other : inherited_by(draft, to.id, draft.get(id)->name))

@@ -38,6 +38,10 @@ skep_suite(test_sim journal_test.cpp linearizability_test.cpp LINK skep_sim_part
 target_compile_options(test_sim PRIVATE "SHELL:-O0")  # CMake would drop a repeated plain option
 
 skep_sim_test(sim_data 500 50 skep_sim_data)
+# A machine joins again with the writes that a promotion has left behind.
+add_test(NAME sim_data_unsent_writes_after_a_rejoin COMMAND skep_sim_data 40869)
+# An upload is moved away from the node on which a standby was to replace it.
+add_test(NAME sim_data_upload_leaves_a_standby COMMAND skep_sim_data 47338)
 skep_sim_test(sim_updates 2000 50 skep_sim_updates)
 # Regression: a stop-first update followed by a start-first one put two replicas on a node limited to one.
 add_test(NAME sim_updates_order_changes COMMAND skep_sim_updates 868090953862)

@@ -154,6 +154,7 @@ void tidy(store::Draft& draft, Standby row) {
     return node && !node->has_left();
   };
   const bool has_node = follow(row.node, row.hostname);
+  std::vector<model::NodeId> with_own_data;
   for (StandbyCopy& copy : std::exchange(row.copies, {})) {
     // A restore can fill a copy that is sealed. From then on that is other data.
     const store::Row<Data> other = data::at(draft, copy.node, row.name);
@@ -161,10 +162,14 @@ void tidy(store::Draft& draft, Standby row) {
       interrupt(draft, row);
     } else if (follow(copy.node, copy.hostname)) {
       row.copies.push_back(copy);
+    } else if (copy.keep_before != 0) {
+      with_own_data.push_back(copy.node);
     }
   }
   if (store::is_silent(draft, row.move_to) || store::is_silent(draft, row.node)) row.move_to = {};
   save(draft, row);
+  // What a promotion has left behind is no mere spare, which would be deleted with the volume.
+  for (const model::NodeId node : with_own_data) data::drop_copy(draft, row.data, node);
   if (row.retired && row.copies.empty() && (!row.driver || !has_node)) draft.erase(row.id);
 }
 

@@ -295,6 +295,8 @@ class Day {
                                                           : "conversions"];
     for (const std::string& name : is_move ? operation.volumes : std::vector<std::string>())
       ledger_.follow_move({operation.node, name}, operation.to);
+    if (operation.kind == Operation::Kind::remove)
+      ledger_.follow_removal({operation.node, operation.volumes[0]});
   }
 
   void move() {

@@ -8,6 +8,7 @@
 #include <algorithm>
 
 #include "core/data/check.hpp"
+#include "core/data/where.hpp"
 #include "core/requests/stack_requests.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/project_folders.hpp"
@@ -257,6 +258,10 @@ void Ledger::give_up(const Place& place) {
   given_up_.insert(tokens.begin(), tokens.end());
   release(tokens);
   abandon_writers(place);
+  follow_removal(place);
+}
+
+void Ledger::follow_removal(const Place& place) {
   std::erase_if(kept_, [&](const auto& one) { return one.second == place; });
 }
 
@@ -269,7 +274,9 @@ void Ledger::order_removal(const std::string& stack, const Place& place) {
     check(tokens_[token].stack == stack || tokens_[token].stack == "guest",
           fmt::format("stack {} removes token {} of stack {}", stack, token, tokens_[token].stack));
   }
+  const std::map<Use, Place> kept = kept_;
   give_up(place);
+  if (data::is_in_cluster(view().node(place.node))) kept_ = kept;  // the removal may yet fail
   for (const auto& [id, container] : machines_.containers) doomed_.emplace(id, place);
 }
 

@@ -51,6 +51,8 @@ class Ledger {
   void give_up(const Place& place);
   // As give_up(), but on the order of `stack rm --volumes`.
   void order_removal(const std::string& stack, const Place& place);
+  // No replica is kept on that node for the volume any more.
+  void follow_removal(const Place& place);
 
   // --- what happens
 
