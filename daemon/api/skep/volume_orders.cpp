@@ -146,8 +146,18 @@ class OrderTaker {
     Status removed = co_await context_.copies.remove(order_.volume, order_.order);
     // A user of one stack may read this, and the container may be another's.
     if (!removed && removed.error().reason == ErrorReason::volume_in_use)
-      co_return fail(ErrorKind::conflict, "a container uses it");
+      co_return fail(has_standalone_user() ? ErrorKind::conflict : ErrorKind::busy,
+                     "a container uses it");
     co_return removed;
+  }
+
+  // The container of a task that has ended, such as a one-off command's, goes by itself in a moment.
+  bool has_standalone_user() const {
+    const Result<agent::Volume> volume = context_.volumes.find(order_.volume);
+    return volume && std::ranges::any_of(volume->holders, [this](const std::string& holder) {
+             const auto user = context_.containers.find(holder);
+             return user && (*user)->standalone;
+           });
   }
 
   Context& context_;

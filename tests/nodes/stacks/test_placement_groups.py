@@ -75,6 +75,7 @@ def test_traefiks_docker_provider_finds_its_applications_even_after_a_drain():
     one, = replicas("edge_a")
     networks = Node(one.node).inspect(one.hostname)["NetworkSettings"]["Networks"]
     assert list(networks) == ["edge_default"], "Traefik may choose any of these"
+    converged("edge_traefik")  # it may serve before the managers know that it runs
     first, = nodes_of("edge_traefik")
     node1.skep(f"node update --availability drain {PREFIX}{first}")
     eventually(lambda: first not in nodes_of("edge_a", "edge_b", "edge_traefik"))

@@ -64,7 +64,7 @@ def test_a_command_that_is_the_first_to_mount_a_volume_gives_it_the_driver_for_s
     node1.skep("stack deploy -c - seeded", input=json.dumps(file))
     node1.skep("stack run seeded db true", input="")
     assert node2.get("/volumes/seeded_data")["Driver"] == "volume-btrfs"
-    node1.skep("stack rm --volumes seeded")
+    node1.skep("stack rm --volumes seeded")  # while the command's container is still being removed
 
 
 @pytest.mark.endurance
