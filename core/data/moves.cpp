@@ -64,9 +64,8 @@ Status check_may_leave_bind(const model::ServiceSpec& spec, const std::string& p
                                        "the service label skep.volumes=move");
 }
 
-// Returns the placement group that uses the copy of volume `name` that `claims` describe. The group
-// is empty if there is none. It is also empty if the group has a second copy on another node, because
-// the move then only decides which of the two copies is used.
+// Returns the placement group that must move with volume `name`, or an empty one. `claims` are those of the
+// source node. A group that has the volume on two nodes stays, because that move only chooses between them.
 scheduler::PlacementGroup group_using(const store::View& view, const std::string& name,
                                       const Claims& claims) {
   auto users = view.tagged<model::Service>(store::tie_tag({model::Tie::Kind::volume, name}));

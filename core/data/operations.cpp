@@ -45,8 +45,9 @@ Status check_room(const store::View& view, const Operation& operation, const std
     if ((is_needed || operation.kind == Operation::Kind::redirect) &&
         std::ranges::count(sought_on(view, operation.node), other->id, &model::Data::id) == 0)
       return fail(ErrorKind::conflict,
-                  fmt::format("{0} has a spare copy of another volume {1}; choose another node, or "
-                              "delete that with `skep --node {0} volume rm {1}`",
+                  fmt::format("{0} has a spare copy of another volume {1}, which may be its last; "
+                              "choose another node, or save that with `skep volume backup --node "
+                              "{0} {1} FILE` and remove it",
                               target, name));
   }
   const DataRow there = at(view, operation.to, name);

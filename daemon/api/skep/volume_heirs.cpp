@@ -3,12 +3,14 @@
 #include "daemon/api/skep/volume_heirs.hpp"
 
 #include <set>
+#include <utility>
 
 #include "core/data/adopt.hpp"
 #include "core/store/volumes.hpp"
 #include "daemon/api/skep/volume_orders.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/async/within.hpp"
+#include "daemon/base/log.hpp"
 
 namespace skep::api {
 namespace {
@@ -38,6 +40,7 @@ asio::awaitable<Status> ask_heir(Context& context, data::DataRow row) {
 
 asio::awaitable<void> ask_heirs(Context& context) {
   using Question = std::pair<model::DataId, model::NodeId>;
+  std::string last_error;
   for (std::set<Question> answered;;) {
     const store::View* view = context.control.store();
     std::vector<data::DataRow> due;
@@ -54,9 +57,12 @@ asio::awaitable<void> ask_heirs(Context& context) {
     answered = std::move(kept);
     if (due.empty()) co_await context.control.cluster_changes().changed();
     for (const data::DataRow& row : due) {
-      if (co_await ask_heir(context, row)) {
+      if (const Status asked = co_await ask_heir(context, row)) {
         answered.emplace(row->id, row->heir);
       } else {
+        if (std::exchange(last_error, asked.error().message) != asked.error().message)
+          base::log_warning("api",
+                            "can't ask " + row->hostname + " for its volumes: " + last_error);
         co_await async::sleep_for(
             kHeirRepeatPause);  // a node that has just joined may not listen yet
       }

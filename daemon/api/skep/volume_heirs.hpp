@@ -1,6 +1,6 @@
-// Finds data again on a machine that has left the cluster and joined anew (core/data/adopt.hpp).
+// Asks a machine that has joined the cluster again whether it still has its volumes (core/data/adopt.hpp).
 //
-// A task that starts there shows the same, but a stopped or removed service has none.
+// The start of a task would prove that too, but a stopped or removed service starts none.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
