@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from harness import BUSYBOX, eventually, node1, node2, node3
+from harness import BUSYBOX, eventually, node1, node2
 from standbys import await_copy, needs_btrfs
 
 pytestmark = [needs_btrfs, pytest.mark.cluster(3), pytest.mark.endurance]
