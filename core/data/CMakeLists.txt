@@ -1,2 +1,3 @@
 # The files about operations need the scheduler, so they are a part of skep_planner.
-skep_library(skep_data SOURCES adopt.cpp changes.cpp check.cpp early.cpp marks.cpp owners.cpp usage.cpp where.cpp LINK skep_store)
+skep_library(skep_data SOURCES adopt.cpp changes.cpp check.cpp early.cpp marks.cpp owners.cpp prunes.cpp usage.cpp where.cpp
+  LINK skep_store)

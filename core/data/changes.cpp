@@ -380,6 +380,10 @@ std::vector<model::DataUse> place(store::Draft& draft, const Task& task, model::
     const DataRow row = at(draft, task.node, name);
     const DataRow leftover = with_copy_at(draft, task.node, name);
     if (!row || row->shared) return;
+    // Such a row ends with its task. With its id, a prune would take the volume for a last copy.
+    if (assigned != nullptr &&
+        model::is_named_by_task(assigned->mounts.front().source, task, *spec))
+      return;
     uses.push_back({name, row->id, row->epoch, row->state != State::expected,
                     leftover && leftover->is_deleted() ? leftover->id : DataId()});
   };

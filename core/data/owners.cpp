@@ -10,20 +10,42 @@
 namespace skep::data {
 namespace {
 
-// Whether the service's first replica would mount a volume with the name of `data`, and has no other.
-bool would_find(const store::View& view, const model::Service& service, const model::Data& data) {
+// The names of the volumes that the service's first replica would mount on `node`, each with the data that it
+// has under that name already, if any.
+std::map<std::string, model::DataId> first_volumes(const store::View& view,
+                                                   const model::Service& service,
+                                                   const model::Node* node) {
   const store::Row<model::ServiceSpec> spec = view.spec_of(service);
-  const store::Row<model::Node> node = view.node(data.node);
   const model::Task first{
       .service = service.id, .service_name = service.name, .slot = service.job ? 0U : 1U};
-  const auto names_it = [&](const model::Mount& mount) {
-    return mount.type == model::MountType::volume &&
-           model::mount_text(mount.source, first, *spec, node.get()) == data.name;
-  };
-  if (std::ranges::none_of(spec->task.container.mounts, names_it)) return false;
-  const ClaimRow claim = view.get(model::claim_id(first, data.name));
-  const DataRow own = claim ? of(view, *claim) : nullptr;
-  return !own || own->is_removed() || own->id == data.id;
+  std::map<std::string, model::DataId> volumes;
+  for (const model::Mount& mount : spec->task.container.mounts) {
+    if (mount.type != model::MountType::volume) continue;
+    const std::string name = model::mount_text(mount.source, first, *spec, node);
+    const ClaimRow claim = view.get(model::claim_id(first, name));
+    const DataRow own = claim ? of(view, *claim) : nullptr;
+    volumes[name] = own && !own->is_removed() ? own->id : model::DataId();
+  }
+  return volumes;
+}
+
+// Whether the service's first replica would mount a volume with the name of `data`, and has no other.
+bool would_find(const store::View& view, const model::Service& service, const model::Data& data) {
+  const auto volumes = first_volumes(view, service, view.node(data.node).get());
+  const auto found = volumes.find(data.name);
+  return found != volumes.end() && (!found->second || found->second == data.id);
+}
+
+// The services that have mounted the data, and would again.
+std::set<std::string> known_users(const store::View& view, const model::Data& data) {
+  std::set<std::string> names;
+  for (const model::ServiceMount& mount : data.mounts) {
+    if (is_still_mounted(view, mount)) names.insert(mount.service);
+  }
+  for (const ClaimRow& claim : claims_on(view, data.id)) {
+    if (is_current(view, *claim)) names.insert(claim->service);
+  }
+  return names;
 }
 
 }  // namespace
@@ -79,13 +101,7 @@ bool is_guarded(const store::View& view, const model::Data& data) {
 
 std::vector<store::Row<model::Service>> services_using(const store::View& view,
                                                        const model::Data& data) {
-  std::set<std::string> names;
-  for (const model::ServiceMount& mount : data.mounts) {
-    if (is_still_mounted(view, mount)) names.insert(mount.service);
-  }
-  for (const ClaimRow& claim : claims_on(view, data.id)) {
-    if (is_current(view, *claim)) names.insert(claim->service);
-  }
+  const std::set<std::string> names = known_users(view, data);
   std::vector<store::Row<model::Service>> services;
   view.each_service([&](const store::Row<model::Service>& service) {
     if (names.contains(service->name) || would_find(view, *service, data))
@@ -93,6 +109,22 @@ std::vector<store::Row<model::Service>> services_using(const store::View& view,
   });
   std::ranges::sort(services, {}, &model::Service::name);
   return services;
+}
+
+std::vector<DataRow> used_among(const store::View& view, const std::vector<DataRow>& rows) {
+  if (rows.empty()) return {};
+  const store::Row<model::Node> node = node_of(view, *rows.front());
+  std::set<std::string> sought;  // by a replica that has no data under that name yet
+  view.each_service([&](const store::Row<model::Service>& service) {
+    for (const auto& [name, own] : first_volumes(view, *service, node.get())) {
+      if (!own) sought.insert(name);
+    }
+  });
+  std::vector<DataRow> used;
+  std::ranges::copy_if(rows, std::back_inserter(used), [&](const DataRow& row) {
+    return sought.contains(row->name) || !known_users(view, *row).empty();
+  });
+  return used;
 }
 
 std::string owner_under(const model::Data& data, const model::ServiceSpec& spec, bool is_declared,

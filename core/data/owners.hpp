@@ -29,6 +29,9 @@ bool is_guarded(const store::View& view, const model::Data& data);
 // except those whose replicas have other data under that name. Reads all services.
 std::vector<store::Row<model::Service>> services_using(const store::View& view,
                                                        const model::Data& data);
+// Those of `rows` for which services_using() has any. The rows are on one node, or it is their heir. Reads all
+// services once.
+std::vector<DataRow> used_among(const store::View& view, const std::vector<DataRow>& rows);
 
 // The owner of `data` once a service with `spec` mounts it. A stack gains a volume that it declares, and
 // gives up one that it has come to call external.

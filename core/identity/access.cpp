@@ -18,7 +18,7 @@ constexpr uint32_t kSessionRequest = 128 * 1024;
 // The size limit for a message with one chunk of a raft snapshot (256 KiB) and its metadata, which
 // lists the raft group's members. It also applies to pieces of image blobs.
 constexpr uint32_t kChunk = 256 * 1024 + 64 * 1024;
-constexpr uint32_t kImageKeys = 1024 * 1024;    // of some 5000 images
+constexpr uint32_t kNames = 1024 * 1024;        // of some 5000 images, or 3500 volumes
 constexpr uint32_t kTaskIds = 64 * 1024;        // of some 3500 tasks
 constexpr uint32_t kTunnelMessage = 65 * 1024;  // one piece, and its ticket
 
@@ -42,8 +42,9 @@ const std::vector<MethodInfo>& all_methods() {
       {Method::tunnel_data, "TunnelData", Access::worker, kTunnelMessage, kSmall},
       {Method::find_image, "FindImage", Access::worker, kSmall, kSmall},
       {Method::image_blob, "ImageBlob", Access::worker, kSmall, kChunk},
-      {Method::wanted_images, "WantedImages", Access::worker, kImageKeys, kImageKeys},
+      {Method::wanted_images, "WantedImages", Access::worker, kNames, kNames},
       {Method::overlay_endpoints, "OverlayEndpoints", Access::worker, kLarge, kLarge},
+      {Method::needed_volumes, "NeededVolumes", Access::worker, kNames, kNames},
       {Method::raft, "Raft", Access::manager, kLarge, kLarge},
       {Method::snapshot, "Snapshot", Access::manager, kChunk, kChunk},
       {Method::forward, "Forward", Access::manager, kLarge, kLarge},

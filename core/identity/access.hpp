@@ -35,6 +35,7 @@ enum class Method : uint16_t {
   image_blob = 21,
   wanted_images = 22,
   overlay_endpoints = 25,
+  needed_volumes = 26,
   raft = 30,
   snapshot = 31,
   forward = 32,

@@ -22,6 +22,7 @@
 #include <vector>
 
 #include "core/base/result.hpp"
+#include "core/data/prunes.hpp"
 #include "core/identity/renewal.hpp"
 #include "core/model/objects.hpp"
 #include "core/store/store.hpp"
@@ -224,6 +225,10 @@ class Control {
   // The digests of the blobs that this manager stores for the images with these digests. push_image()
   // doesn't need them in the runtime.
   virtual asio::awaitable<Result<Digests>> stored_blobs(Digests images) = 0;
+
+  // Those of this node's `volumes` that a prune must leave; none outside a cluster. Errors: unavailable
+  // without a leader.
+  virtual asio::awaitable<Result<data::Needs>> needed_volumes(data::Marks volumes) = 0;
 
   // Opens an API tunnel: a connection on which `node` serves its Engine API to the user
   // `principal`. Any node can open a tunnel to itself. Fails with not_found for an unknown node.

@@ -157,6 +157,13 @@ asio::awaitable<Result<transport::OwnedTunnel>> NodeControl::open_tunnel(
   co_return co_await manager_->open_tunnel(node, std::move(principal));
 }
 
+asio::awaitable<Result<data::Needs>> NodeControl::needed_volumes(data::Marks volumes) {
+  if (volumes.empty() || state_.outside()) co_return data::Needs();
+  SKEP_CO_TRY(co_await fresh());
+  if (store() != nullptr) co_return data::needed_volumes(*store(), state_.identity().node, volumes);
+  co_return co_await session_.needed_volumes(std::move(volumes));
+}
+
 void NodeControl::serve_tunnels(transport::TunnelHandler handler) {
   session_.serve_tunnels(std::move(handler));
 }

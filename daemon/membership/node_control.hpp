@@ -54,6 +54,7 @@ class NodeControl final : public manager::Control {
   asio::awaitable<Result<manager::Digests>> stored_blobs(manager::Digests images) override {
     return images_.blobs(std::move(images));
   }
+  asio::awaitable<Result<data::Needs>> needed_volumes(data::Marks volumes) override;
   void serve_tunnels(transport::TunnelHandler handler) override;
   asio::awaitable<netcheck::NodeReport> audit_networks(netcheck::NodeChoice peers) override;
   asio::awaitable<netcheck::Traffic> traffic() override { return host_.agent().traffic(); }

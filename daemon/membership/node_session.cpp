@@ -22,7 +22,8 @@
 namespace skep::membership {
 namespace {
 
-constexpr std::chrono::seconds kWantedImagesDeadline{5};
+constexpr std::chrono::seconds kQuestionDeadline{5};
+constexpr int kVolumesPerQuestionMax = 3000;  // with the longest names, these fit into one call
 constexpr std::chrono::seconds kAddressPeriod{1};  // well below a node's lease
 // How long a shutdown waits for the replacements of this node's tasks to run.
 constexpr std::chrono::seconds kMoveWaitMax{60};
@@ -193,9 +194,31 @@ asio::awaitable<Result<std::set<std::string>>> NodeSession::wanted_images(
   std::string payload = message.SerializeAsString();
   SKEP_CO_TRY_ASSIGN(
       const std::string answer,
-      co_await call(transport::Method::wanted_images, std::move(payload), kWantedImagesDeadline));
+      co_await call(transport::Method::wanted_images, std::move(payload), kQuestionDeadline));
   if (!message.ParseFromString(answer)) co_return fail(ErrorKind::invalid, "a bad list of images");
   co_return std::set<std::string>(message.keys().begin(), message.keys().end());
+}
+
+asio::awaitable<Result<data::Needs>> NodeSession::needed_volumes(data::Marks volumes) {
+  data::Needs needs;
+  for (auto next = volumes.begin(); next != volumes.end();) {
+    rpc::NeededVolumesRequest request;
+    for (; next != volumes.end() && request.volumes_size() < kVolumesPerQuestionMax; ++next) {
+      rpc::UnusedVolume& volume = *request.add_volumes();
+      volume.set_name(next->first);
+      volume.set_data(codec::encode_id(next->second.id));
+      volume.set_is_spare(next->second.state == data::Mark::State::spare);
+    }
+    std::string payload = request.SerializeAsString();
+    SKEP_CO_TRY_ASSIGN(
+        const std::string answer,
+        co_await call(transport::Method::needed_volumes, std::move(payload), kQuestionDeadline));
+    rpc::NeededVolumesReply reply;
+    if (!reply.ParseFromString(answer)) co_return fail(ErrorKind::invalid, "a bad list of volumes");
+    for (const std::string& name : reply.used()) needs[name] = data::Need::used;
+    for (const std::string& name : reply.last_copies()) needs[name] = data::Need::last_copy;
+  }
+  co_return needs;
 }
 
 asio::awaitable<Result<std::vector<model::OverlayEndpoint>>> NodeSession::set_overlay_endpoints(

@@ -237,10 +237,26 @@ Answer create_volume(Context& context, const Request& request, Exchange&) {
   co_return Response::json(docker_json::volume_to_json(view_of(volume, request)), 201);
 }
 
+// Asks the managers which of the `volumes` that have no container must stay. They know nothing of one with
+// Docker's label for anonymous volumes, so a default prune works without them.
+asio::awaitable<Result<data::Needs>> needs_among(Context& context,
+                                                 const std::vector<agent::Volume>& volumes) {
+  data::Marks marks;
+  for (const agent::Volume& volume : volumes) {
+    if (volume.holders.empty() && !volume.labels.contains(agent::kAnonymousVolumeLabel))
+      marks[volume.name] = volume.data;
+  }
+  const Result<data::Needs> needs = co_await context.control.needed_volumes(std::move(marks));
+  if (needs) co_return needs;
+  co_return fail(ErrorKind::unavailable,
+                 "only the managers know which volumes are unused, and this node can't ask them (" +
+                     needs.error().message + "); try again later, or use `volume rm NAME`");
+}
+
 // Lists the volumes that pass the request's filters. The candidates are this node's `volumes`, and
 // the cluster volumes in the cluster state `view`, which is null on a worker.
 Result<List> select_volumes(std::vector<agent::Volume> volumes, const store::View* view,
-                            const Request& request) {
+                            const Filters& filters, const Request& request) {
   const auto add = [&](const store::Row<model::ClusterVolume>& row) {
     volumes.push_back({.name = row->spec.name,
                        .driver = row->spec.driver,
@@ -251,8 +267,6 @@ Result<List> select_volumes(std::vector<agent::Volume> volumes, const store::Vie
     volumes.back().holders = {"the cluster"};
   };
   if (view) view->each<model::ClusterVolume>(add);
-  SKEP_TRY_ASSIGN(const Filters filters,
-                  Filters::parse(request, {"dangling", "driver", "label", "name"}));
   SKEP_TRY_ASSIGN(const std::optional<bool> dangling, filters.truth("dangling"));
   SKEP_TRY_ASSIGN(const Filters::Matcher named, filters.pattern("name"));
   std::erase_if(volumes, [&](const agent::Volume& volume) {
@@ -275,10 +289,19 @@ Result<List> select_volumes(std::vector<agent::Volume> volumes, const store::Vie
 }
 
 Answer list_volumes(Context& context, const Request& request, Exchange& exchange) {
-  LargeRead read = co_await LargeRead::begin(context);
   std::vector<agent::Volume> volumes = context.volumes.list();
+  SKEP_CO_TRY_ASSIGN(const Filters filters,
+                     Filters::parse(request, {"dangling", "driver", "label", "name"}));
+  SKEP_CO_TRY_ASSIGN(const std::optional<bool> dangling, filters.truth("dangling"));
+  if (dangling) {  // scripts remove what this lists
+    SKEP_CO_TRY_ASSIGN(const data::Needs needs, co_await needs_among(context, volumes));
+    for (agent::Volume& volume : volumes) {
+      if (needs.contains(volume.name)) volume.holders = {"the cluster"};
+    }
+  }
+  LargeRead read = co_await LargeRead::begin(context);
   const store::View* view = read.store().value_or(nullptr);
-  const auto select = [&] { return select_volumes(std::move(volumes), view, request); };
+  const auto select = [&] { return select_volumes(std::move(volumes), view, filters, request); };
   co_return co_await read.send(exchange, select);
 }
 
@@ -406,13 +429,23 @@ Answer prune(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const Filters filters, Filters::parse(request, {"all", "label", "label!"}));
   SKEP_CO_TRY_ASSIGN(const bool named_too, takes_named(filters, request));
   Pruned pruned;
-  const std::vector<agent::Volume> volumes = context.volumes.list();
+  std::vector<agent::Volume> volumes = context.volumes.list();
   const std::function<bool(const agent::Volume&)> may_remove = [&](const agent::Volume& seen) {
     const Result<agent::Volume> now = context.volumes.find(seen.name);
-    return now && now->created_at == seen.created_at && may_be_pruned(*now, filters, named_too);
+    return now && now->created_at == seen.created_at && now->data == seen.data &&
+           may_be_pruned(*now, filters, named_too);
   };
+  std::erase_if(volumes, std::not_fn(may_remove));
+  SKEP_CO_TRY_ASSIGN(const data::Needs needs, co_await needs_among(context, volumes));
   for (const agent::Volume& volume : volumes) {
-    if (may_remove(volume)) co_await prune_one(context, volume, may_remove, pruned);
+    if (const auto need = needs.find(volume.name); need == needs.end()) {
+      if (may_remove(volume)) co_await prune_one(context, volume, may_remove, pruned);
+    } else if (need->second == data::Need::last_copy) {
+      pruned.warnings.push_back("volume " + volume.name +
+                                " stays, because it may have a service's files that no other copy "
+                                "has; to delete it: volume rm " +
+                                volume.name);
+    }
   }
   for (const std::string& warning : pruned.warnings)
     base::log_warning("api", "volume prune: " + warning);

@@ -16,6 +16,7 @@
 #include <memory>
 
 #include "core/base/printable.hpp"
+#include "core/data/prunes.hpp"
 #include "core/dispatcher/dead_disk.hpp"
 #include "core/identity/expiry.hpp"
 #include "core/identity/token.hpp"
@@ -518,6 +519,25 @@ asio::awaitable<Result<std::string>> Dispatcher::wanted_images(transport::Caller
   for (const std::string& key : request.keys()) {
     if (image_keys_->contains(key)) reply.add_keys(key);
   }
+  co_return reply.SerializeAsString();
+}
+
+asio::awaitable<Result<std::string>> Dispatcher::needed_volumes(transport::Caller caller,
+                                                                std::string payload) {
+  const model::NodeId node = caller.identity->node;
+  if (!find_session(node)) co_return fail(ErrorKind::precondition, "this node has no session here");
+  SKEP_CO_TRY(limits_.admit(node, NodeLimits::Call::volumes));
+  rpc::NeededVolumesRequest request;
+  SKEP_CO_TRY(transport::parse_bounded(payload, request));
+  data::Marks marks;
+  for (const rpc::UnusedVolume& volume : request.volumes()) {
+    data::Mark& mark = marks[volume.name()];
+    SKEP_CO_TRY_ASSIGN(mark.id, codec::decode_id_or_none<model::DataId>(volume.data(), "data"));
+    if (volume.is_spare()) mark.state = data::Mark::State::spare;
+  }
+  rpc::NeededVolumesReply reply;
+  for (const auto& [name, need] : data::needed_volumes(queue_.store(), node, marks))
+    need == data::Need::used ? reply.add_used(name) : reply.add_last_copies(name);
   co_return reply.SerializeAsString();
 }
 

@@ -61,6 +61,9 @@ class Dispatcher {
   asio::awaitable<Result<std::string>> leave(transport::Caller caller, std::string payload);
   // Tells a node which of its images are used by a service's current or previous spec.
   asio::awaitable<Result<std::string>> wanted_images(transport::Caller caller, std::string payload);
+  // Tells a node which of its volumes a prune must leave.
+  asio::awaitable<Result<std::string>> needed_volumes(transport::Caller caller,
+                                                      std::string payload);
 
   // Tells the node named in `request` to connect to `manager`, which then calls the node's Engine
   // API through that connection (an API tunnel). Errors: unavailable if the node isn't connected to

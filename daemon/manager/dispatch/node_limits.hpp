@@ -28,7 +28,7 @@ class NodeLimits {
   using TimePoint = transport::PermitBucket::TimePoint;
   // Each kind of call has its own rate limit. `row_update` covers the calls Away and Leave, and
   // heartbeats that report a change of the node's certificates.
-  enum class Call : uint8_t { session, assignments, row_update, renewal, images, locked };
+  enum class Call : uint8_t { session, assignments, row_update, renewal, images, volumes, locked };
 
   // Counts one call against the node's rate limit. Errors: unavailable if it is over the limit.
   Status admit(model::NodeId node, Call call, TimePoint now = TimePoint::clock::now());

@@ -3,6 +3,7 @@
 SPDX-License-Identifier: Apache-2.0
 """
 import os
+import subprocess
 
 import pytest
 
@@ -39,6 +40,38 @@ def test_a_task_gets_a_spare_copy_only_if_the_operator_sends_it_there(new_cluste
     eventually(lambda: manager.skep(f"volume move --no-copy data {manager.name}"))
     manager.docker("service scale -d db=1")
     eventually(lambda: manager.skep("exec db.1 ls /data"), "old")
+
+
+def test_a_prune_on_a_worker_takes_only_what_no_service_and_no_recovery_needs(new_cluster):
+    manager, worker = new_cluster(2)
+
+    def prune():
+        eventually(lambda: worker.docker("ps -aq"), "")
+        dangling = worker.docker("volume ls -qf dangling=true").split()
+        worker.docker("volume prune -af")
+        left = worker.docker("volume ls -q").split()
+        assert not set(dangling) & set(left)
+        return left
+
+    for name in "stopped", "removed", "moved", "newer":
+        serve(manager, name, f"--constraint node.role==worker --mount src={name},dst=/data --mount src=of-{{{{.Task.ID}}}},dst=/own")
+        task_in("running", manager, name)
+        manager.skep(f"exec {name}.1 touch /data/rows")
+        scale_to_zero(manager, name)
+        manager.docker(f"service update -d --constraint-rm node.role==worker {name}")
+    manager.docker("service rm removed")
+    manager.skep(f"volume move moved {manager.name}")
+    assert prune() == ["newer", "stopped"]
+
+    worker.playground("crash")
+    manager.docker("volume create newer")
+    eventually(lambda: manager.skep(f"volume move --no-copy newer {manager.name}"))
+    worker.playground("start")
+    eventually(lambda: manager.state_of(worker), "ready")
+    assert eventually(prune) == ["newer", "stopped"]
+    assert "volume newer stays" in worker.skep("volume prune -af", stderr=subprocess.STDOUT)
+    manager.docker("service scale -d stopped=1")
+    eventually(lambda: manager.skep("exec stopped.1 ls /data"), "rows")
 
 
 def test_a_task_whose_volume_was_removed_runs_and_says_so(node):

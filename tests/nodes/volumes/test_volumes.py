@@ -112,7 +112,8 @@ def test_data_outlives_its_tasks_and_is_shared_on_a_node():
     node1.docker("volume rm site", fails=rf"remove site: volume is in use - \[{container}\]")
     node1.skep("volume rm -f site", fails=rf"remove site: volume is in use - \[{container}\]")
     scale("web", 0)
-    eventually(lambda: volumes("-f dangling=true"), ["site"])
+    assert volumes("-f dangling=true") == []
+    node1.docker("volume prune -af")
     scale("web", 1)
     assert in_task("web", "cat /srv/site/page") == "written"
 

@@ -89,6 +89,9 @@ class FakeControl final : public manager::Control {
   asio::awaitable<Result<manager::Digests>> stored_blobs(manager::Digests) override {
     co_return fail(not_here());
   }
+  asio::awaitable<Result<data::Needs>> needed_volumes(data::Marks volumes) override {
+    co_return volumes.empty() ? data::Needs() : cluster_.needed_volumes;
+  }
   void serve_tunnels(transport::TunnelHandler) override {}
   asio::awaitable<netcheck::NodeReport> audit_networks(netcheck::NodeChoice) override {
     co_return netcheck::NodeReport();

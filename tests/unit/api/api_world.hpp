@@ -60,6 +60,7 @@ struct FakeCluster {
   Status network_removal;                                      // the answer to removing one
   model::NetworkSpec created_network;
   model::ServiceSpec updated_service;
+  Result<data::Needs> needed_volumes = data::Needs();
   std::function<Result<transport::OwnedTunnel>(model::NodeId)> open_tunnel;
 };
 

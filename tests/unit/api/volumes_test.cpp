@@ -280,6 +280,17 @@ TEST_CASE("a volume that changes while others are measured is rechecked before r
   CHECK(world.volumes.calls == Names{"usage a1", "remove a1", "usage again"});
 }
 
+TEST_CASE("without the managers only anonymous volumes are pruned, and none counts as dangling") {
+  ApiWorld world;
+  world.volumes.add("a1", kAnonymous);
+  world.volumes.add("data");
+  world.cluster.needed_volumes = fail(ErrorKind::unavailable, "no session");
+  CHECK(world.ask_filtered("POST", "/v1.47/volumes/prune", R"({"all":["1"]})").status == 503);
+  CHECK(world.ask_filtered("GET", "/v1.47/volumes", R"({"dangling":["1"]})").status == 503);
+  CHECK(listed(world, "{}") == Names{"a1", "data"});
+  CHECK(pruned(world, "{}") == Names{"a1"});
+}
+
 TEST_CASE("an empty prune returns Docker's two fields and still emits an event") {
   ApiWorld world;
   CHECK(told(world.ask("POST", "/v1.47/volumes/prune")) ==

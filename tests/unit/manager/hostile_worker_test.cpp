@@ -99,6 +99,8 @@ TEST_CASE_METHOD(HostileWorker,
   const auto away = in_session<rpc::AwayRequest>();
   CHECK(is_rate_limited([&] { return call(worker, Method::away, away); }));
   CHECK(is_rate_limited([&] { return call(worker, Method::wanted_images, rpc::ImageKeys()); }));
+  const rpc::NeededVolumesRequest volumes;
+  CHECK(is_rate_limited([&] { return call(worker, Method::needed_volumes, volumes); }));
   auto beat = in_session<rpc::HeartbeatRequest>();
   CHECK_FALSE(is_rate_limited([&] { return call(worker, Method::heartbeat, beat); }));
   beat.mutable_trust();
