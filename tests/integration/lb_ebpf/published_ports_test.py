@@ -48,7 +48,9 @@ class PublishedPorts(Balancing, unittest.TestCase):
         return self.client.connect(self.node.address, 8080, kind)
 
     def test_old_backends_keep_their_target_and_their_connections_while_the_port_gets_another(self):
-        old, new = self.cluster.tasks[1], Task(self.nodes[2])
+        # Both are new, because a client's port may be that of an earlier test's UDP flow, which keeps its backend.
+        old, new = Task(self.nodes[1]), Task(self.nodes[2])
+        serve(old)
         serve(new, 81)
 
         def apply(target, targets):
