@@ -214,7 +214,9 @@ bool may_restart(const store::View& view, const Task& newest, model::WallTime no
   }
   switch (policy.condition) {
     case RestartCondition::none:
-      return false;
+      // Its node has stopped the program for a failed check, so the program hasn't ended the service.
+      if (!newest.status.is_unhealthy() || runs_at_most_once(view, newest)) return false;
+      break;
     case RestartCondition::on_failure:
       if (newest.status.state == TaskState::complete) return false;
       break;
@@ -278,8 +280,9 @@ void restart(store::Draft& draft, const Task& task, RestartCause cause, model::W
   if (old->status.state < TaskState::starting && awaits_last_report(draft, *old) &&
       !node_gone(draft, *old))
     return;
-  if (cause != RestartCause::displaced && cause != RestartCause::suspended &&
-      !may_restart(draft, *old, now)) {
+  const bool is_only_moved = cause == RestartCause::displaced || cause == RestartCause::suspended ||
+                             (cause == RestartCause::node_drained && !service->job);
+  if (!is_only_moved && !may_restart(draft, *old, now)) {
     Task last = *old;
     last.gave_up = true;
     draft.put(std::move(last));

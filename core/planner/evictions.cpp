@@ -116,7 +116,7 @@ bool serves_until_replaced(const store::View& view, const Task& task, model::Wal
   if (!orchestrator::version_for(view, *service, task.slot, &task)) return false;
   const bool starts_first = spec->update && spec->update->order == model::UpdateOrder::start_first;
   if (!view.node(task.node)->is_shutting_down())
-    return starts_first && orchestrator::may_restart(view, task, now);
+    return starts_first && (!service->job || orchestrator::may_restart(view, task, now));
   // On a node shutdown, start the replacement first even if the update order is stop-first. Earlier
   // reboots may have put all replicas on this node, and stopping them first would take the service
   // down. A service with one replica keeps its configured order, because its task may rely on
