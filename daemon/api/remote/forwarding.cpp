@@ -112,15 +112,18 @@ store::Row<model::Task> best_in_slot(const store::View& store, model::ServiceId 
   return best;
 }
 
-// Finds the task of a service with one replica, by the service's name or its `container_name`. Null
-// if no service has that name. Scans all services.
+// Finds the task of a service with one replica, by the service's name or else its `container_name`, which
+// any stack may choose. Null if no service has that name. May scan all services.
 Result<store::Row<model::Task>> task_of_service(const store::View& store, const std::string& name) {
   std::vector<store::Row<model::Service>> found;
-  store.each_service([&](const store::Row<model::Service>& one) {
-    const model::Labels& labels = store.spec_of(*one)->task.container.labels;
-    if (one->name == name || model::label_value(labels, model::kContainerNameLabel) == name)
-      found.push_back(one);
-  });
+  if (const auto named = store.service_by_name(name); named && named->name == name) {
+    found.push_back(named);
+  } else {
+    store.each_service([&](const store::Row<model::Service>& one) {
+      const model::Labels& labels = store.spec_of(*one)->task.container.labels;
+      if (model::label_value(labels, model::kContainerNameLabel) == name) found.push_back(one);
+    });
+  }
   if (found.empty() || name.empty()) return nullptr;
   if (found.size() > 1)
     return fail(ErrorKind::invalid, name + " is a name of both " + found[0]->name + " and " +
@@ -399,9 +402,11 @@ asio::awaitable<Result<std::optional<Response>>> forward_request(const Route& ro
                         .ends_with(reference.starts_with('/') ? reference : "/" + reference)
               : local.error().kind != ErrorKind::not_found;
     if (is_found) co_return answer;
+    const bool is_taken = local && rows->service_by_name(reference);
     SKEP_CO_TRY_ASSIGN(
         const store::Row<model::Task> task,
         co_await locate_container(context, reference, by_service(*rows, route, request)));
+    if (!task && is_taken) co_return fail(ErrorKind::not_found, "No such container: " + reference);
     if (!task) co_return answer;
     to = route_to_task(route, request, *task);
     // The task is on this node but has no container. Forwarding to ourselves would loop forever.
