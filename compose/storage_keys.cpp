@@ -56,7 +56,12 @@ Status translate_mount(ServiceDraft& service, const Node& mount) {
   if (!volume || !is_among(type, "volume cluster")) return {};
   SKEP_TRY(service.stack.budget.spend_on_copy(mount.at, *volume));
   json["Source"] = volume->take("name").text;
-  if (volume->take("external").is_true() || type == "cluster") return {};
+  if (volume->take("external").is_true() && type == "volume") {
+    Json& known = service.stack.deploy["ExternalVolumes"];
+    if (std::count(known.begin(), known.end(), json["Source"]) == 0) known += json["Source"];
+    return {};
+  }
+  if (type == "cluster") return {};
   write_fields(kVolumeFields, *volume, json["VolumeOptions"]);
   for (const Node& label : mount.take("volume.labels"))
     json["VolumeOptions"]["Labels"][label.key] = label.text;

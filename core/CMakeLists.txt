@@ -14,8 +14,9 @@ skep_library(skep_model
     model/objects.cpp model/rollout.cpp model/task_conditions.cpp
     rules/allowed_clients.cpp rules/constraint.cpp rules/docker_paths.cpp rules/features.cpp rules/files.cpp rules/generic_resources.cpp
     rules/host_grants.cpp rules/image_reference.cpp rules/local_volumes.cpp rules/log_drivers.cpp rules/modes.cpp
-    rules/mounts.cpp rules/network_attachments.cpp rules/networks.cpp rules/platforms.cpp rules/plugins.cpp rules/roles.cpp
-    rules/scopes.cpp rules/service_warnings.cpp rules/system_objects.cpp rules/task_templates.cpp rules/ties.cpp rules/validate.cpp rules/volume_steps.cpp
+    rules/mounts.cpp rules/network_attachments.cpp rules/networks.cpp rules/platforms.cpp rules/plugins.cpp
+    rules/redaction.cpp rules/roles.cpp rules/scopes.cpp rules/service_warnings.cpp rules/system_objects.cpp
+    rules/task_templates.cpp rules/ties.cpp rules/validate.cpp rules/volume_steps.cpp
   LINK skep_feature_level skep_no_feature_rules)
 if(SKEP_CLIENT)
   return()

@@ -36,6 +36,7 @@ namespace skep::model {
 struct Data;
 struct GrantKind;
 struct Need;
+struct Principal;
 
 // A service label that belongs to a feature. store::label_tag() finds the services that have it. A
 // change of its value replaces no task: the running ones adopt the new spec.
@@ -95,6 +96,10 @@ struct FeatureRules {
   // in `changing` get new specs in the same request, so their present ones don't count.
   Status (*admit_service)(const store::View& view, const ServiceSpec& spec,
                           const std::set<std::string>& changing) = nullptr;
+  // Checks a user's create, update or deploy of services with features' labels, which leads from the state
+  // `before` to `after`. Unlike admit_service(), it has no say in a rollback or a restore.
+  Status (*vet_change)(const store::View& before, const store::View& after,
+                       const Principal& principal) = nullptr;
   // The kind of grant that it adds to those of scopes.hpp.
   const GrantKind* grant_kind = nullptr;
   // Appends what the feature's labels in `spec` use outside its stack, which has the services named

@@ -16,6 +16,7 @@
 #include "core/rules/log_drivers.hpp"
 #include "core/rules/network_attachments.hpp"
 #include "core/rules/networks.hpp"
+#include "core/rules/redaction.hpp"
 #include "core/rules/scopes.hpp"
 #include "core/rules/system_objects.hpp"
 #include "core/rules/ties.hpp"
@@ -97,6 +98,7 @@ std::string_view access_of_kernel_settings(const ContainerSpec& container) {
 
 void hide_from(Role role, ContainerSpec& container) {
   if (role != Role::read) return;
+  Redactor(container.env).apply(container);
   container.env.clear();
   for (Mount& mount : container.mounts) {
     if (mount.volume && mount.volume->driver) mount.volume->driver->options.clear();

@@ -20,7 +20,7 @@
 namespace skep::model {
 
 // If `role` is the read-only role, removes the container's environment variables and its volumes'
-// options, because both often hold passwords.
+// options, because both often hold passwords. Also redacts the variables' values in its commands.
 void hide_from(Role role, ContainerSpec& container);
 
 // Names the first setting that gives access to the host, such as "a bind". Empty if there is none.

@@ -18,6 +18,7 @@
 #include "core/rules/modes.hpp"
 #include "core/rules/networks.hpp"
 #include "core/rules/project_folders.hpp"
+#include "core/rules/redaction.hpp"
 #include "core/store/volumes.hpp"
 #include "core/update/match.hpp"
 
@@ -132,8 +133,8 @@ std::string with_value(const std::string& text, const char* intro, std::string v
 std::string with_health_check(const std::string& text, const model::TaskSpec& spec) {
   const auto& check = spec.container.health_check;
   if (!check || check->test.empty()) return text;
-  return with_value(
-      text, "the check is:", model::join({check->test.begin() + 1, check->test.end()}, " "));
+  const std::string command = model::join({check->test.begin() + 1, check->test.end()}, " ");
+  return with_value(text, "the check is:", model::Redactor(spec.container.env)(command));
 }
 
 // Appends to the error `text` the settings behind it: memory limit, reservations or constraints.

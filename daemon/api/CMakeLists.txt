@@ -11,14 +11,14 @@ skep_library(skep_api
     engine/swarm.cpp engine/system.cpp engine/tasks.cpp engine/volumes.cpp handler/event_log.cpp handler/filters.cpp
     handler/host_facts.cpp handler/image_lookups.cpp handler/large_read.cpp handler/lookup.cpp
     handler/process_streams.cpp handler/progress_lines.cpp handler/scopes.cpp
-    handler/service_specs.cpp handler/subnet_rights.cpp
+    handler/service_specs.cpp handler/subnet_rights.cpp handler/volume_checks.cpp
     http/http.cpp http/stream.cpp http/stream_exchange.cpp http/websocket.cpp logs/log_format.cpp
     logs/log_merge.cpp logs/node_logs.cpp logs/service_logs.cpp logs/task_line.cpp metrics/exposition.cpp
     metrics/families.cpp metrics/metrics_listener.cpp metrics/records.cpp metrics/scrape.cpp page/logins.cpp
     page/page.cpp page/routes.cpp remote/forwarding.cpp remote/node_call.cpp remote/node_client.cpp server/connection.cpp server/routing.cpp
     server/server.cpp server/tcp_listener.cpp server/tls_listener.cpp skep/compose.cpp skep/stored_images.cpp skep/net.cpp
     skep/net_trace.cpp skep/plugins.cpp skep/rollouts.cpp skep/service_stats.cpp skep/snapshots.cpp skep/stacks.cpp
-    skep/stack_volumes.cpp skep/volume_records.cpp skep/placement_groups.cpp
+    skep/shown_changes.cpp skep/stack_volumes.cpp skep/volume_records.cpp skep/placement_groups.cpp
     skep/volume_heirs.cpp skep/volume_operations.cpp skep/volume_orders.cpp skep/volume_runner.cpp
     skep/users.cpp skep/volume_copies.cpp skep/volume_leases.cpp socket/api_socket.cpp status/cluster_snapshot.cpp
     status/watch.cpp usage/container_usage.cpp usage/process_table.cpp usage/usage_history.cpp

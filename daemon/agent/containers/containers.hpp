@@ -143,6 +143,8 @@ struct FormerLog {
 struct ExecConfig {
   std::string container_id;
   std::vector<std::string> argv;
+  std::vector<std::string>
+      shown_argv;  // redacted, for events and the audit log; exec_create() sets it
   std::vector<std::string> env;
   std::string user;
   std::string working_dir;

@@ -22,6 +22,7 @@
 #include "core/base/units.hpp"
 #include "core/health/health.hpp"
 #include "core/rules/files.hpp"
+#include "core/rules/redaction.hpp"
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
@@ -236,51 +237,22 @@ void note_no_result(StepContext& container, const Error& error) {
   container.changed.notify();
 }
 
-// The shortest line of a secret that is redacted from a health probe's output; shorter ones would
-// match by chance. The output is stored, logged and sent to the managers. Secrets are matched line
-// by line, because a program may print only part of one.
-constexpr size_t kHiddenLineBytesMin = 4;
-// The most bytes to scan when redacting secrets from a health check's output; beyond it, the output
-// isn't shown. The output is searched once per line of each secret, and each search counts the
-// bytes of both the line and the output.
-constexpr size_t kSearchedBytesMax = 2 * 1024 * 1024;
-
-using SecretTexts = std::vector<std::shared_ptr<const std::string>>;
-
-std::optional<SecretTexts> secret_texts(const StepContext& container) {
+// What to hide in the output of a probe, which is stored, logged and sent to the managers.
+std::optional<model::Redactor> redactor_of(const StepContext& container) {
   std::set<std::string> paths;
   for (const model::FileKind* kind : model::kFileKinds) {
     for (const model::FileReference& file : container.config.spec.container.*kind->references) {
       if (kind->confidential) paths.insert(model::target_path(*kind, file));
     }
   }
-  SecretTexts texts;
-  if (paths.empty()) return texts;
+  model::Redactor redactor(container.config.spec.container.env);
+  if (paths.empty()) return redactor;
   const Result<std::vector<SecretFile>> files = container.owner.secret_files();
   if (!files) return std::nullopt;
   for (const SecretFile& file : *files) {
-    if (paths.contains(file.target)) texts.push_back(file.data);
+    if (paths.contains(file.target)) redactor.add_secret(*file.data);
   }
-  return texts;
-}
-
-std::string hide_secrets(const std::optional<SecretTexts>& secrets, std::string output) {
-  if (!secrets) return "(not shown until the node has the task's secrets again)";
-  size_t searched = 0;
-  for (const std::shared_ptr<const std::string>& secret : *secrets) {
-    for (std::string_view rest = *secret; !rest.empty();) {
-      const std::string_view line = rest.substr(0, rest.find_first_of("\r\n"));
-      rest.remove_prefix(std::min(line.size() + 1, rest.size()));
-      searched += line.size() + 1 + output.size();
-      if (searched > kSearchedBytesMax)
-        return "(not shown, because it is too long to search for all of the task's secrets)";
-      if (line.size() < kHiddenLineBytesMin) continue;
-      for (size_t at = output.find(line); at != output.npos; at = output.find(line, at + 1)) {
-        output.replace(at, line.size(), "***");
-      }
-    }
-  }
-  return output;
+  return redactor;
 }
 
 // Fetches the image's configuration from the runtime if it is missing because agent.db was lost.
@@ -311,7 +283,7 @@ asio::awaitable<void> probe_forever(StepContext& container, model::HealthCheck c
     const auto row = node.table.get(container.config.id);
     return row && row->state == ContainerState::paused;
   };
-  std::optional<SecretTexts> secrets;  // kept, because their templates are costly
+  std::optional<model::Redactor> redactor;  // kept, because the templates of secrets are costly
   co_await prober.kill_probe();
   while (true) {
     const base::MonoTime due = last + health::pause_before_probe(check, state, last - start);
@@ -329,8 +301,9 @@ asio::awaitable<void> probe_forever(StepContext& container, model::HealthCheck c
     if (probe) {
       container.probe_error.clear();
       if (!probe->output.empty()) {
-        if (!secrets) secrets = secret_texts(container);
-        probe->output = hide_secrets(secrets, std::move(probe->output));
+        if (!redactor) redactor = redactor_of(container);
+        probe->output = redactor ? (*redactor)(probe->output)
+                                 : "(not shown until the node has the task's secrets again)";
       }
       set_health(container, health::after_probe(check, state, std::move(*probe), age,
                                                 container.config.start_time));

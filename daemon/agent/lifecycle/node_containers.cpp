@@ -12,6 +12,7 @@
 
 #include "core/base/text.hpp"
 #include "core/model/stack.hpp"
+#include "core/rules/redaction.hpp"
 #include "daemon/agent/containers/container_files.hpp"
 #include "daemon/agent/containers/container_request.hpp"
 #include "daemon/agent/containers/exec_streams.hpp"
@@ -224,9 +225,13 @@ class NodeContainers final : public Containers {
     SKEP_TRY_ASSIGN(std::string id, new_exec_id(node.value_or(model::NodeId())));
     SKEP_TRY(forget_old_execs());
     config.container_id = row->id;
+    model::Redactor redactor(row->spec.env);
+    redactor.add_environment(config.env);
+    config.shown_argv = config.argv;
+    redactor.apply(config.shown_argv);
     auto exec = std::make_shared<ExecProgress>(node_.loop);
     exec->state.config = std::move(config);
-    node_.table.publish(*row, "exec_create: " + model::join(exec->state.config.argv, " "),
+    node_.table.publish(*row, "exec_create: " + model::join(exec->state.config.shown_argv, " "),
                         {{"execID", id}});
     execs_.emplace(id, std::move(exec));
     exec_order_.push_back(id);
@@ -349,7 +354,7 @@ class NodeContainers final : public Containers {
       if (!told) base::log_debug("agent", "exec " + exec_id + ": " + told.error().message);
     }
     if (const auto row = node_.table.get(container))
-      node_.table.publish(*row, "exec_start: " + model::join(config.argv, " "),
+      node_.table.publish(*row, "exec_start: " + model::join(config.shown_argv, " "),
                           {{"execID", exec_id}});
     co_return std::unique_ptr<ExecStreams>(std::move(streams));
   }

@@ -51,6 +51,8 @@ Status parse_deploy_field(const std::string& key, const Json& json, StackDeploy&
   if (key == "ResolveImage") return Codec<std::string>::parse(json, deploy.resolve_image, path);
   if (key == "Prune") return Codec<bool>::parse(json, deploy.prune, path);
   if (key == "Keep") return Codec<std::vector<std::string>>::parse(json, deploy.keep, path);
+  if (key == "ExternalVolumes")
+    return Codec<std::vector<std::string>>::parse(json, deploy.external_volumes, path);
   if (key == "Notes") return Codec<std::vector<std::string>>::parse(json, change.notes, path);
   if (key == "Message") return Codec<std::string>::parse(json, change.message, path);
   if (key == "SkipJobs") return Codec<bool>::parse(json, change.skips_jobs, path);
@@ -71,6 +73,9 @@ Result<StackDeploy> parse_stack_deploy(std::string_view text) {
   if (const std::string& when = deploy.resolve_image;
       when != "always" && when != "changed" && when != "never")
     return fail(ErrorKind::invalid, "ResolveImage: must be always, changed or never");
+  constexpr size_t kExternalVolumesMax = 256;  // each may be searched for on all nodes
+  if (deploy.external_volumes.size() > kExternalVolumesMax)
+    return fail(ErrorKind::too_large, "a stack can have 256 external volumes; split the stack");
   for (size_t i = 0; i < deploy.change.services.size(); ++i) {
     model::ServiceSpec& spec = deploy.change.services[i];
     // The registry login is moved, not copied, to bound memory use: a body may list the same

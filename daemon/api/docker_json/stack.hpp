@@ -16,11 +16,12 @@
 namespace skep::docker_json {
 
 struct StackDeploy {
-  model::StackChange change;             // all objects; specs have their registry's login
-  std::set<std::string> keeps_replicas;  // services whose spec has no replica count
-  std::string resolve_image = "always";  // or "changed", or "never"
-  bool prune = false;                    // removes the stack's other services
-  std::vector<std::string> keep;         // services that `prune` spares
+  model::StackChange change;                  // all objects; specs have their registry's login
+  std::set<std::string> keeps_replicas;       // services whose spec has no replica count
+  std::string resolve_image = "always";       // or "changed", or "never"
+  bool prune = false;                         // removes the stack's other services
+  std::vector<std::string> keep;              // services that `prune` spares
+  std::vector<std::string> external_volumes;  // that must exist already
 };
 
 // Parses the body of a stack deploy, on any thread. Fails with `invalid` or `unimplemented`; the

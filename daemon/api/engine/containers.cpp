@@ -8,6 +8,7 @@
 #include <nlohmann/json.hpp>
 
 #include "core/model/stack.hpp"
+#include "core/rules/redaction.hpp"
 #include "core/rules/roles.hpp"
 #include "core/rules/system_objects.hpp"
 #include "daemon/api/handler/context.hpp"
@@ -98,6 +99,21 @@ Status keep_by_age(const Context& context, const Filters& filters, ContainerRows
   return {};
 }
 
+// The container without what may hold passwords, if the role may not see those.
+ContainerRow shown_to(Role role, const ContainerRow& container) {
+  if (role != Role::read) return container;
+  agent::Container shown = *container;
+  shown.env.clear();
+  if (shown.standalone) {
+    agent::StandaloneRecord record = *shown.standalone;
+    record.spec.as_given.clear();  // it has the volumes' options
+    shown.standalone = std::make_shared<const agent::StandaloneRecord>(std::move(record));
+  }
+  model::Redactor(shown.spec.env).apply(shown.argv);
+  model::hide_from(role, shown.spec);
+  return std::make_shared<const agent::Container>(std::move(shown));
+}
+
 Result<List> select_containers(ContainerRows rows, const Filters& filters, const Request& request,
                                model::WallTime now) {
   SKEP_TRY_ASSIGN(const std::optional<bool> is_task, filters.truth("is-task"));
@@ -116,8 +132,9 @@ Result<List> select_containers(ContainerRows rows, const Filters& filters, const
     return a->created_at > b->created_at;
   });
   if (limit > 0 && rows.size() > limit) rows.resize(limit);
-  return list_of(std::move(rows),
-                 [now](const ContainerRow& row) { return summary_to_json(*row, now); });
+  return list_of(std::move(rows), [now, role = request.principal.role](const ContainerRow& row) {
+    return summary_to_json(*shown_to(role, row), now);
+  });
 }
 
 Answer list_containers(Context& context, const Request& request, Exchange& exchange) {
@@ -136,15 +153,7 @@ Answer list_containers(Context& context, const Request& request, Exchange& excha
 Answer inspect_container(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const ContainerRow container,
                      context.containers.find(request.parameter("id")));
-  agent::Container shown = *container;
-  if (request.principal.role == Role::read) shown.env.clear();
-  if (request.principal.role == Role::read && shown.standalone) {
-    agent::StandaloneRecord record = *shown.standalone;
-    record.spec.as_given.clear();  // hides volume options, which may hold passwords
-    shown.standalone = std::make_shared<const agent::StandaloneRecord>(std::move(record));
-  }
-  model::hide_from(request.principal.role, shown.spec);
-  co_return Response::json(container_to_json(shown));
+  co_return Response::json(container_to_json(*shown_to(request.principal.role, container)));
 }
 
 // Streams the container's log to the client. The reference parameters stay valid because the

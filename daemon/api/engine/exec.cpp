@@ -75,7 +75,8 @@ Answer start(Context& context, const Request& request, Exchange& exchange) {
   if (state.started) co_return fail(ErrorKind::conflict, "exec command " + id + " has already run");
   SKEP_CO_TRY(may_exec(context, request, state.config));
   SKEP_CO_TRY_ASSIGN(const DetachKeys keys, DetachKeys::parse(state.config.detach_keys));
-  audit(request, "runs in " + state.config.container_id + " " + json_text(Json(state.config.argv)));
+  audit(request,
+        "runs in " + state.config.container_id + " " + json_text(Json(state.config.shown_argv)));
   const docker_json::ConsoleSize console = asked.console;
   if (console.rows != 0 && console.columns != 0) {
     SKEP_CO_TRY(co_await context.containers.exec_resize(id, console.rows, console.columns));

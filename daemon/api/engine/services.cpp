@@ -6,6 +6,7 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "core/requests/requests.hpp"
 #include "core/requests/stack_rights.hpp"
 #include "core/rules/host_grants.hpp"
 #include "core/rules/modes.hpp"
@@ -20,6 +21,7 @@
 #include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/handler/lookup.hpp"
 #include "daemon/api/handler/service_specs.hpp"
+#include "daemon/base/random_ids.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::api {
@@ -41,6 +43,22 @@ std::string with_warnings(std::string answer, const std::vector<std::string>& wa
   return json_text(json);
 }
 
+// Tries `spec` on a draft, and asks the features about the result. `id` is none for a new service.
+asio::awaitable<Status> vet_spec(Context& context, const Request& request, model::ServiceId id,
+                                 const model::ServiceSpec& spec) {
+  if (!needs_vetting(spec)) co_return Status();
+  SKEP_CO_TRY(co_await context.control.fresh());
+  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
+  store::Draft draft(*store);
+  if (base::RandomIds ids; !id) {
+    SKEP_CO_TRY(requests::create_service(draft, spec, ids));
+  } else {
+    const store::Row<model::Service> service = store->service(id);
+    SKEP_CO_TRY(requests::update_service(draft, id, service ? service->meta.version : 0, spec));
+  }
+  co_return vet_change(*store, draft, request.principal);
+}
+
 Answer create_service(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   SKEP_CO_TRY_ASSIGN(model::ServiceSpec spec, requested_spec(request));
@@ -53,6 +71,7 @@ Answer create_service(Context& context, const Request& request, Exchange&) {
       co_await context.shared.image_lookups.complete(context.images, nullptr, &spec.task);
   SKEP_CO_TRY_ASSIGN(store, need_store(context));
   SKEP_CO_TRY(settle_spec(spec, nullptr, *store, warnings));
+  SKEP_CO_TRY(co_await vet_spec(context, request, model::ServiceId(), spec));
   manager::CreateService create{spec};
   SKEP_CO_TRY_ASSIGN(const std::string id, co_await api::write(context, std::move(create)));
   co_return Response::json(with_warnings(docker_json::created_to_json(id), warnings), 201)
@@ -206,6 +225,7 @@ Answer update_service(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(store, need_store(context));  // the pointer doesn't outlive a suspension
   SKEP_CO_TRY(settle_spec(after, before.get(), *store, warnings));
   SKEP_CO_TRY(admit_spec(context, request, after, answers));
+  SKEP_CO_TRY(co_await vet_spec(context, request, service->id, after));
   SKEP_CO_TRY_ASSIGN(const std::optional<int64_t> canary, request.query_number("canary"));
   if (canary.value_or(1) < 1)
     co_return fail(ErrorKind::invalid, "query canary: must be at least 1");

@@ -23,6 +23,7 @@
 #include "daemon/api/handler/filters.hpp"
 #include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/handler/process_streams.hpp"
+#include "daemon/api/handler/volume_checks.hpp"
 
 namespace skep::api {
 namespace {
@@ -153,6 +154,7 @@ Answer create_standalone(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY(model::validate_standalone_task(task));
   SKEP_CO_TRY(agent::check_log_patterns("LogConfig", model::log_driver_of(task)));
   SKEP_CO_TRY(model::admin_only(request.principal, model::host_access(task)));
+  SKEP_CO_TRY(check_volumes_are_here(context, request, task.container));
   for (const auto& [place, range] : asked.spec.port_ranges) {
     const model::Port first{range.first, task.host_ports.at(place).protocol};
     SKEP_CO_TRY(model::admin_only(request.principal, model::host_access(first, range.second)));

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "core/base/time_text.hpp"
+#include "core/rules/redaction.hpp"
 #include "core/rules/roles.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/host_facts.hpp"
@@ -154,7 +155,11 @@ Answer container_top(Context& context, const Request& request, Exchange&) {
   const auto read = [&]() -> Status {
     const std::optional<std::set<int64_t>> pids = read_container_pids(*container);
     if (!pids) return fail(no_own_cgroup(*container));
-    SKEP_TRY_ASSIGN(const ProcessTable table, list_processes(arguments, *pids));
+    SKEP_TRY_ASSIGN(ProcessTable table, list_processes(arguments, *pids));
+    if (request.principal.role == Role::read) {
+      const model::Redactor redactor(container->spec.env);
+      for (std::vector<std::string>& row : table.rows) redactor.apply(row);
+    }
     nlohmann::json json;
     json["Titles"] = table.titles;
     json["Processes"] = table.rows;

@@ -21,6 +21,7 @@
 #include "daemon/api/handler/filters.hpp"
 #include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/handler/lookup.hpp"
+#include "daemon/api/handler/volume_checks.hpp"
 #include "daemon/api/skep/volume_records.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/async/within.hpp"
@@ -191,7 +192,6 @@ Answer remove_cluster_volume(Context& context, model::VolumeId id, bool force) {
 
 // From this API version on, `prune` skips named volumes by default.
 constexpr unsigned kPruneSparesNamedSince = 42;
-constexpr size_t kVolumeNodesNamedMax = 5;  // in one message
 
 docker_json::VolumeView view_of(const agent::Volume& volume, const Request& request) {
   docker_json::VolumeView view;
@@ -337,23 +337,7 @@ Answer inspect_volume(Context& context, const Request& request, Exchange&) {
 // the success of --force false. A request that has named this node comes through a tunnel.
 Status check_not_elsewhere(const Context& context, const Request& request) {
   const std::string& name = request.parameter("name");
-  const store::View* view = need_store(context).value_or(nullptr);
-  if (!view || request.forwarded || context.volumes.find(name) || model::names_a_bind(name))
-    return {};
-  std::vector<std::string> nodes;
-  for (const data::DataRow& row : data::named(*view, name)) {
-    const store::Row<model::Node> node = view->node(row->node);
-    if (!node || row->state != model::Data::State::live || data::is_lost(*view, *row) ||
-        node->id == context.control.membership().node)
-      continue;
-    // A worker chooses its host name, and the user will paste this into a shell.
-    const std::string& hostname = node->description.hostname;
-    const bool is_usable = model::is_alphanumeric(hostname, "-._") && !hostname.starts_with('-') &&
-                           find_node(*view, hostname).value_or(nullptr) == node;
-    nodes.push_back(is_usable ? hostname : node->id.str());
-    if (nodes.size() > kVolumeNodesNamedMax) nodes.back() = "others";
-    if (nodes.size() > kVolumeNodesNamedMax) break;
-  }
+  const std::vector<std::string> nodes = other_nodes_with(context, request, name);
   if (nodes.empty()) return {};
   return fail(ErrorKind::conflict, "volume " + name + " isn't on this node, but on " +
                                        model::join(nodes, ", ") + "; remove it with `skep --node " +

@@ -25,6 +25,7 @@
 #include "daemon/agent/containers/log_request.hpp"
 #include "daemon/agent/images/task_images.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
+#include "daemon/api/handler/volume_checks.hpp"
 #include "daemon/base/time_zones.hpp"
 
 namespace skep::api {
@@ -184,6 +185,18 @@ Status may_steer_group(const model::Principal& principal, const store::View& sto
   return {};
 }
 
+bool needs_vetting(const model::ServiceSpec& spec) {
+  return !model::feature_labels_in(spec.labels).empty();
+}
+
+Status vet_change(const store::View& before, const store::View& after,
+                  const model::Principal& principal) {
+  for (const model::FeatureRules* feature : model::feature_rules()) {
+    if (feature->vet_change) SKEP_TRY(feature->vet_change(before, after, principal));
+  }
+  return {};
+}
+
 Status keep_data_settings(model::ServiceSpec& spec, const model::ServiceSpec& before,
                           std::vector<std::string>& warnings) {
   const std::string kept = restore_data_labels(spec, before);
@@ -240,6 +253,7 @@ Status settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,
   const model::ClusterSpec& cluster = store.cluster()->spec;
   SKEP_TRY(agent::check_log_patterns("TaskTemplate.LogDriver", model::log_driver_of(spec.task)));
   SKEP_TRY(settle_schedule(spec));
+  SKEP_TRY(check_volume_options(store, before, spec));
   if (before) spec.task.guarded_volumes = before->task.guarded_volumes;
   if (before) keep_template(before->task, spec);
   // Some fields of the task template grant access to the host and are derived from the service's

@@ -38,6 +38,12 @@ Status may_change_service(const model::Principal& principal, const store::View& 
 Status may_steer_group(const model::Principal& principal, const store::View& store,
                        const model::ServiceSpec& spec, const model::ServiceSpec* before);
 
+// Whether the features have a say in a change to this spec.
+bool needs_vetting(const model::ServiceSpec& spec);
+// Asks each feature. See FeatureRules::vet_change.
+Status vet_change(const store::View& before, const store::View& after,
+                  const model::Principal& principal);
+
 // Keeps an update from losing data. Copies the labels that control volumes from `before` if `spec`
 // lacks them, because `docker stack deploy` drops labels that aren't in its file. Errors: conflict,
 // if a bind mount replaces a volume that `skep stack deploy` made for a path such as ./data.
@@ -57,7 +63,7 @@ std::vector<std::string> rollback_warnings(const model::ServiceSpec& present,
                                            model::ServiceSpec previous);
 
 // Finishes `spec` just before it is stored, by setting the fields that Docker's JSON lacks.
-// `before` is the service's current spec, or null. May append to `warnings`. Errors: invalid.
+// `before` is the service's current spec, or null. May append to `warnings`. Errors: invalid; conflict.
 Status settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,
                    const store::View& store, std::vector<std::string>& warnings);
 

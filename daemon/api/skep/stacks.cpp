@@ -29,6 +29,8 @@
 #include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/handler/service_specs.hpp"
 #include "daemon/api/handler/subnet_rights.hpp"
+#include "daemon/api/handler/volume_checks.hpp"
+#include "daemon/api/skep/shown_changes.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/random_ids.hpp"
 #include "sdk/os/json.hpp"
@@ -83,7 +85,7 @@ bool has_outdated_tasks(const store::View& view, const model::Service& service) 
 
 // Describes what the deploy does to one service. `before` is null for a new service.
 nlohmann::json service_change(const store::View& draft, const model::Service* before,
-                              const model::Service& after) {
+                              const model::Service& after, const model::Redactor& redactor) {
   if (!before) return change_json("service", after.name, "create");
   const bool replaced = before->id != after.id;
   if (!replaced && before->spec_version == after.spec_version)
@@ -101,13 +103,9 @@ nlohmann::json service_change(const store::View& draft, const model::Service* be
                 : replaced || update::replaces_tasks(old->task, next->task) ||
                       (after.rollout && has_outdated_tasks(draft, after)))
     json["Restarts"] = true;
-  for (const docker_json::Difference& one :
-       docker_json::spec_differences(without_ids(draft, *old), without_ids(draft, *next))) {
-    nlohmann::json& field = json["Fields"].emplace_back();
-    field["Path"] = one.path;
-    if (!one.before.empty()) field["Before"] = parse_json(one.before);
-    if (!one.after.empty()) field["After"] = parse_json(one.after);
-  }
+  const nlohmann::json fields =
+      shown_changes(without_ids(draft, *old), without_ids(draft, *next), redactor);
+  if (!fields.empty()) json["Fields"] = fields;
   return json;
 }
 
@@ -225,6 +223,12 @@ Result<StackPreview> preview_change(const store::View& store, const Asker& asker
   requests::Stack before = requests::read_stack(store, change.stack);
   const requests::Stack after = requests::read_stack(draft, change.stack);
 
+  model::Redactor redactor;  // one service's command may have the password of another
+  for (const auto& [name, service] : before.services)
+    redactor.add_environment(store.spec_of(*service)->task.container.env);
+  for (const model::ServiceSpec& spec : change.services)
+    redactor.add_environment(spec.task.container.env);
+
   nlohmann::json json;
   nlohmann::json& changes = json["Changes"];
   for (const auto& one : change.networks) changes += change_json("network", one.name, "create");
@@ -238,7 +242,7 @@ Result<StackPreview> preview_change(const store::View& store, const Asker& asker
   bool switches = !change.removed.empty();
   for (const model::ServiceSpec& spec : change.services) {
     const model::Service& service = *after.services.at(spec.name);
-    changes += service_change(draft, before.services[spec.name].get(), service);
+    changes += service_change(draft, before.services[spec.name].get(), service, redactor);
     const std::string action = changes.back()["Action"];
     if (action == "keep") continue;
     switches = switches || action != "retry";
@@ -252,6 +256,9 @@ Result<StackPreview> preview_change(const store::View& store, const Asker& asker
     if (change.rollback_to != 0 && service.job)
       warnings.push_back("the job " + spec.name + " isn't run again, and what it did isn't undone");
   }
+  if (change.rollback_to == 0 && change.reason.empty() &&
+      std::ranges::any_of(change.services, &needs_vetting))
+    SKEP_TRY(vet_change(store, draft, principal));
   for (const scheduler::PlacementGroup& group : scheduler::groups_in(draft, change.stack)) {
     if (const scheduler::GroupSite site = scheduler::site_of(draft, group); site.other_data)
       warnings.push_back(group.names() + " can't run on one node yet: " + site.why_apart(draft));
@@ -460,6 +467,8 @@ Answer deploy_stack(Context& context, const Request& request, Exchange&) {
   requests::RegistryAnswers answers;
   SKEP_CO_TRY_ASSIGN(std::vector<std::string> warnings,
                      co_await pin_images(context, request.principal, deploy, answers));
+  SKEP_CO_TRY_ASSIGN(const std::vector<std::string> absent,
+                     co_await absent_volumes(context, deploy.external_volumes));
   const PlanStack plan = [&](const store::View& store, Asker asker) -> Result<StackPreview> {
     const SubnetBounds bounds = overlay_bounds(store, context.options.bridge_pools);
     for (const model::NetworkSpec& network : deploy.change.networks) {
@@ -469,7 +478,10 @@ Answer deploy_stack(Context& context, const Request& request, Exchange&) {
       if (!warning->empty()) warnings.push_back(*warning);
     }
     if (!request.query_flag("dry-run")) asker.answers = &answers;  // a build may be yet to come
-    return preview_deploy(store, asker, std::move(deploy), warnings);
+    Result<StackPreview> preview = preview_deploy(store, asker, std::move(deploy), warnings);
+    // This comes after the check of rights, or a scoped user could probe for others' volumes.
+    if (preview) SKEP_TRY(check_external_volumes(asker.whole, absent));
+    return preview;
   };
   co_return co_await switch_stack(context, request, plan);
 }

@@ -16,6 +16,7 @@
 #include "features/https/rules/proxy.hpp"
 #include "features/https/rules/requests.hpp"
 #include "features/https/rules/rollback.hpp"
+#include "features/https/rules/side_doors.hpp"
 #include "features/https/rules/site_checks.hpp"
 
 namespace skep::https {
@@ -50,16 +51,6 @@ void warn_of_open_site(const model::ServiceSpec* before, const model::ServiceSpe
   if (!removed.empty())
     warnings.push_back("the site of " + spec.name + " loses its rule " + removed +
                        "; `skep https ls` shows who may reach it now");
-  const auto guards_in_traefik = [](const auto& label) {
-    const std::vector<std::string> parts = model::split(model::lower_case(label.first), '.');
-    return parts[0] == "traefik" && parts.size() > 4 &&
-           model::is_among(parts[4], "basicauth digestauth forwardauth ipallowlist ipwhitelist");
-  };
-  if (std::ranges::none_of(rules_in(spec.labels), &Rule::protects) &&
-      (std::ranges::any_of(spec.labels, guards_in_traefik) ||
-       std::ranges::any_of(spec.task.container.labels, guards_in_traefik)))
-    warnings.push_back("Traefik's password or list of clients doesn't protect the names of " +
-                       spec.name + " in skep.https; add skep.https.users, .forward-auth or .allow");
 }
 
 // The problems of the settings and keys.
@@ -138,6 +129,13 @@ std::string assess_names(const store::View& view, model::WallTime now,
                         .why = one.problem,
                         .topic = one.is_failing && !expired ? status::kTasksTopic : ""});
   }
+  for (const SideDoor& door : side_doors(view)) {
+    problems.push_back({.level = status::Level::warning,
+                        .subject = {"service", door.service->id.str(), door.service->name},
+                        .what = door.what,
+                        .why = door.cure,
+                        .topic = "side door"});
+  }
   assess_setup(view, problems);
   return count > kNamesShownMax ? fmt::format("{} and {} more", text, count - kNamesShownMax)
                                 : text;
@@ -190,6 +188,7 @@ constinit const model::FeatureRules kRules = {
     .name = "https",
     .labels = kLabels,
     .admit_service = &admit_site,
+    .vet_change = &vet_sites,
     .grant_kind = &kNameGrant,
     .add_needs = &add_site_needs,
     .amend_rollback = &keep_protection,

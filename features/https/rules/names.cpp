@@ -8,7 +8,6 @@
 #include <map>
 
 #include "core/base/text.hpp"
-#include "core/rules/allowed_clients.hpp"
 #include "core/rules/networks.hpp"
 #include "core/store/volumes.hpp"
 #include "features/https/rules/certificates.hpp"
@@ -133,7 +132,6 @@ void add_closed_ports(const store::View& view, std::vector<NameState>& names) {
 std::string location_problem(const store::View& view, const Location& at) {
   if (!at.problem.empty()) return "all requests get the status 503, because " + at.problem;
   const model::Service& service = *at.route.service;
-  const store::Row<model::ServiceSpec> spec = view.spec_of(service);
   bool can_log_in = !at.login;
   view.each_task_of_service(
       at.login ? at.login->id : model::ServiceId(), [&](const store::Row<model::Task>& task) {
@@ -155,16 +153,6 @@ std::string location_problem(const store::View& view, const Location& at) {
     return service.name +
            " isn't sticky, because the proxy has no room for its tasks; give it fewer names or "
            "replicas";
-  const auto leads_to_site = [&](const model::PortConfig& port) {
-    return port.target == at.route.port && port.protocol == model::PortProtocol::tcp &&
-           port.address.bits >> 24 != 127;
-  };
-  if (at.rules.access != Access() && !spec->labels.contains(std::string(model::kAllowLabel)) &&
-      (std::ranges::any_of(service.ports, leads_to_site) ||
-       std::ranges::any_of(spec->task.host_ports, leads_to_site)))
-    return fmt::format(
-        "{} also publishes its port {}, where anybody gets past the site's rules; remove that port",
-        service.name, at.route.port);
   return "";
 }
 

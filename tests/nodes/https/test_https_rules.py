@@ -386,11 +386,6 @@ def test_a_proxy_that_rejects_a_new_password_closes_that_site_only(sites, users)
     eventually(lambda: sites.get("shop.test", status=401))
 
 
-def test_a_protected_site_that_publishes_its_port_gets_a_warning(sites, users):
-    said = deploy("shop", web=site("web", "shop.test:8000", rules={"allow": "192.0.2.1"}, ports=["8001:8000"]))
-    assert "shop_web also publishes its port 8000" in said
-
-
 @needs(OAUTH2_PROXY)
 def test_a_login_service_decides_and_fails_closed(sites, users, tmp_path):
     flags = ("--http-address=:4180 --provider=github --client-id=a --client-secret=b --email-domain=* --reverse-proxy --upstream=static://202 "

@@ -68,10 +68,10 @@ def refusal(place, project):
     """Deploys and removes the project. Returns the error, or None."""
     if any(node["Spec"]["Availability"] != "drain" for node in node1.get("/nodes")):
         sys.exit("FAIL: a node isn't drained")
-    external = [(kind, one["name"]) for kind in ("network", "config", "secret")
+    external = [(kind, one["name"]) for kind in ("network", "config", "secret", "volume")
                 for one in project.get(kind + "s", {}).values() if one.get("external")]
     for kind, name in external:
-        run(place, SKEP, kind, "create", *(("-d", "overlay", name) if kind == "network" else (name, "-")), text="x")
+        run(place, SKEP, kind, "create", *{"network": ("-d", "overlay", name), "volume": (name,)}.get(kind, (name, "-")), text="x")
     names = (NAMES, [name.replace(".y", ".override.y") for name in NAMES])
     files = [word for group in names for name in [one for one in group if os.path.exists(f"{place}/{one}")][:1] for word in ("-c", name)]
     images = "services:\n" + "".join(f"  '{name}': {{image: busybox, pull_policy: !reset null}}\n" for name in project["services"])

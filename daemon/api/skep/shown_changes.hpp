@@ -1,0 +1,17 @@
+// Lists what a deploy changes in a service, for an answer that ends up in the log of a CI system.
+//
+// So it has no value of an environment variable or of a volume's option, whatever the user's role. Any thread.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <nlohmann/json_fwd.hpp>
+
+#include "core/rules/redaction.hpp"
+
+namespace skep::api {
+
+// The `Fields` of docs/reference/api.md#stacks. `redactor` has the environments of both specs.
+nlohmann::json shown_changes(const model::ServiceSpec& before, const model::ServiceSpec& after,
+                             const model::Redactor& redactor);
+
+}  // namespace skep::api

@@ -1,0 +1,26 @@
+// The ways past a site's password, login or list of clients that a user's change can open.
+//
+// A change is refused only for a door that it opens. So a file that an earlier version has accepted still
+// deploys, a rollback and a restore always work, and `skep status` names what is open. Pure; any thread.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "core/model/principal.hpp"
+#include "core/store/view.hpp"
+
+namespace skep::https {
+
+struct SideDoor {
+  store::Row<model::Service> service;
+  std::string what;  // "web publishes port 80 of its protected site"
+  std::string cure;
+};
+
+std::vector<SideDoor> side_doors(const store::View& view);
+
+// See FeatureRules::vet_change. Errors: invalid for a new door; denied if a service gets a part of a name
+// whose other services the user may not change.
+Status vet_sites(const store::View& before, const store::View& after,
+                 const model::Principal& principal);
+
+}  // namespace skep::https
