@@ -1,7 +1,7 @@
 // Replaces passwords in a text with "***", wherever they have spread.
 //
-// Compose puts one value of `.env` into the environment, the command and the health check alike. Whoever may
-// not see the environment must not get the value from the others, nor from a status or a log that quotes them.
+// A Compose file often uses one password from `.env` in the environment, the command and the health check. A user
+// who may not see the environment must not find it in those other places, or in a status or log that quotes them.
 // Values are matched line by line, because a program may print only a part of one. Labels and a program's own
 // log stay as they are: proxies route by the former, and the latter is a stream. Pure; any thread.
 //

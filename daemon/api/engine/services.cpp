@@ -43,7 +43,7 @@ std::string with_warnings(std::string answer, const std::vector<std::string>& wa
   return json_text(json);
 }
 
-// Tries `spec` on a draft, and asks the features about the result. `id` is none for a new service.
+// Applies `spec` in a dry run, and lets each feature refuse the result. `id` is unset for a new service.
 asio::awaitable<Status> vet_spec(Context& context, const Request& request, model::ServiceId id,
                                  const model::ServiceSpec& spec) {
   if (!needs_vetting(spec)) co_return Status();

@@ -127,7 +127,8 @@ Status check_volume_options(const store::View& store, const model::ServiceSpec* 
           fmt::format(
               "volume {0} on {1} was made with another driver or other options, and would "
               "keep them; give it a new name, and take the data along with `skep volume "
-              "backup` and `restore`, or first remove it with `skep --node {1} volume rm {0}`",
+              "backup` and `restore`; to start empty, stop its services and run `skep --node {1} "
+              "volume rm {0}`",
               mount.source, safe_name_of(store, node)));
     }
   }

@@ -18,7 +18,7 @@ namespace skep::api {
 std::vector<std::string> other_nodes_with(const Context& context, const Request& request,
                                           const std::string& volume);
 
-// Fails with conflict if a new standalone container would get an empty namesake of another node's volume.
+// Fails with conflict if the container mounts a volume that only other nodes have. It would be empty here.
 Status check_volumes_are_here(const Context& context, const Request& request,
                               const model::ContainerSpec& container);
 

@@ -26,8 +26,8 @@ model::ServiceSpec redacted(model::ServiceSpec spec, const model::ServiceSpec& o
   std::map<std::string, std::string_view> others;
   for (const std::string& variable : other.task.container.env) others[name_of(variable)] = variable;
   for (std::string& variable : container.env) {
-    const auto namesake = others.find(name_of(variable));
-    const bool differs = namesake != others.end() && namesake->second != variable;
+    const auto same_name = others.find(name_of(variable));
+    const bool differs = same_name != others.end() && same_name->second != variable;
     variable = name_of(variable) + "=" + (differs ? changed : model::kRedacted);
   }
   for (model::Mount& mount : container.mounts) {

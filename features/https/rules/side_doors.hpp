@@ -1,7 +1,7 @@
 // The ways past a site's password, login or list of clients that a user's change can open.
 //
-// A change is refused only for a door that it opens. So a file that an earlier version has accepted still
-// deploys, a rollback and a restore always work, and `skep status` names what is open. Pure; any thread.
+// A change is refused only for a door that it opens. So an unchanged file deploys, and a rollback and a
+// restore always work. `skep status` names each door that is open. Pure; any thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
