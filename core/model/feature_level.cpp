@@ -7,7 +7,7 @@
 
 namespace skep::model {
 
-constinit const FeatureLevel kNewestFeatureLevel = FeatureLevel::data_ids;
+constinit const FeatureLevel kNewestFeatureLevel = FeatureLevel::safe_defaults;
 constinit const std::span<const NewSetting> kNewSettings;
 
 std::string_view first_version(FeatureLevel level) {
@@ -15,6 +15,7 @@ std::string_view first_version(FeatureLevel level) {
     case FeatureLevel::base:
       return "1.0";
     case FeatureLevel::data_ids:
+    case FeatureLevel::safe_defaults:
       return "1.1";
   }
   return "(a newer version than this one)";

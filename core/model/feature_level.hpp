@@ -23,8 +23,9 @@ struct ServiceSpec;
 // Says which stored fields and settings a version of skep understands. The numbers are persisted,
 // so only append new ones.
 enum class FeatureLevel : uint32_t {
-  base = 10,      // 1.0
-  data_ids = 11,  // 1.1: data has ids and copies, and the leader carries out operations
+  base = 10,           // 1.0
+  data_ids = 11,       // 1.1: data has ids and copies, and the leader carries out operations
+  safe_defaults = 12,  // 1.1: specs are confined and heed firewalls; anonymous volumes are observed
 };
 
 // A service setting that older skep versions don't understand, but that is stored in a field they

@@ -163,6 +163,8 @@ struct Cluster {
   Backups backups{};
   Notifications notifications{};
   std::vector<InstalledPlugin> plugins{};  // sorted by name
+  // Rises when the cluster goes on without its former managers, as after a restore of a snapshot.
+  uint64_t lineage = 0;
   bool operator==(const Cluster&) const = default;
 };
 
@@ -393,6 +395,10 @@ struct TaskSpec {
   // The volumes that a user with a scope has added. The managers don't know all volumes of all nodes,
   // so a node refuses to mount one of these if it has it from elsewhere. Set by the API, never shown.
   std::vector<std::string> guarded_volumes{};
+  // A read-only bind of the API's socket only reads, and a cloud's metadata service is closed unless the
+  // service asks for it. The API sets this whenever the tasks are replaced anyway, so an upgrade takes
+  // nothing from those that run.
+  bool confined = false;
   bool operator==(const TaskSpec&) const = default;
 
   bool reloads() const { return reload_signal != 0; }
@@ -460,6 +466,9 @@ struct ServiceSpec {
   std::map<std::string, std::string> as_given;
   LabelSettings settings{};  // parsed from `labels`; not yet set in a client's request
   std::string owner{};       // see "Owners" in stack.hpp
+  // Each node's firewall decides who reaches the published ports. The API sets this whenever the ports
+  // change or the tasks are replaced, so an upgrade closes none.
+  bool heeds_firewall = false;
   bool operator==(const ServiceSpec&) const = default;
 };
 
@@ -568,10 +577,10 @@ struct TaskStatus {
   // The task's volumes and binds whose data is stored outside its node (local_volumes.hpp). The
   // node reports them, because the spec doesn't show where an existing volume keeps its data.
   std::vector<std::string> nonlocal_volumes = {};
-  // The names of the task's local anonymous volumes, if its service keeps them (local_volumes.hpp).
+  // The task's local anonymous volumes that pass to its slot's next task (local_volumes.hpp).
   std::vector<std::string> anonymous_volumes = {};
-  // The task's observed folders (project_folders.hpp) that held only uploaded files when its node
-  // last looked. The node looks only while the task is running, and once more after its end.
+  // The task's observed folders (project_folders.hpp) and anonymous volumes to which it hadn't written when
+  // its node last looked. The node looks only while the task is running, and once more after its end.
   std::vector<std::string> unwritten_folders = {};
   // The leader or the task's own node told the task to stop, because that node is shutting down,
   // or because the task whose network it shares (TaskSpec::network_of) is ending.
@@ -580,6 +589,8 @@ struct TaskStatus {
   bool interrupted = false;
   // For a task that reloads (TaskSpec::reload_signal): the spec version that its program has read.
   uint64_t reloaded_version = 0;
+  // An unwritten anonymous volume has files from the task's image, so no task of another image can share it.
+  bool has_image_files = false;
   bool operator==(const TaskStatus&) const = default;
 
   // The text of Docker's `Err`. It is for people: a decision reads `conditions`.
@@ -675,6 +686,10 @@ struct Task {
   // An operation on its data has stopped the slot's previous task on this node. The node keeps its room for
   // this task, and takes it even if it is paused or its disk is full.
   NodeId resumes_on{};
+  // Its anonymous volumes pass to the slot's next task once it has written to them. Set at placement.
+  bool observes_volumes = false;
+  // Its bound paths that some node has on a network file system. Set at placement.
+  std::vector<std::string> expected_shares{};
   bool operator==(const Task&) const = default;
 
   // Whether the managers want the task to run, now or later. A wanted task may already have ended.

@@ -165,6 +165,7 @@ void fields(auto& visit, Is<model::Cluster> auto& value) {
   SKEP_FIELD(https_keys);
   SKEP_FIELD(https_credentials);
   SKEP_FIELD(failing_sites);
+  SKEP_FIELD(lineage);
   SKEP_FIELD(backups);
   SKEP_FIELD(notifications);
   SKEP_FIELD(plugins);
@@ -470,6 +471,7 @@ void fields(auto& visit, Is<model::TaskSpec> auto& value) {
   SKEP_FIELD(allowed_clients);
   SKEP_FIELD(network_of);
   SKEP_FIELD(guarded_volumes);
+  SKEP_NEW_FIELD(confined, model::FeatureLevel::safe_defaults, "a new or changed service");
 }
 
 void fields(auto& visit, Is<model::UpdateConfig> auto& value) {
@@ -521,6 +523,7 @@ void fields(auto& visit, Is<model::ServiceSpec> auto& value) {
   SKEP_FIELD(endpoint);
   SKEP_FIELD(as_given);
   SKEP_FIELD(owner);
+  SKEP_NEW_FIELD(heeds_firewall, model::FeatureLevel::safe_defaults, "a new or changed port");
   if constexpr (kReads<decltype(visit)>) {
     // `settings` isn't stored, so derive it from the labels. Ignore errors: a bad label can only be
     // in a request forwarded to the leader, which validates and rejects that request afterwards.
@@ -619,6 +622,7 @@ void fields(auto& visit, Is<model::TaskStatus> auto& value) {
   SKEP_FIELD(anonymous_volumes);
   SKEP_FIELD(unwritten_folders);
   SKEP_FIELD(reloaded_version);
+  SKEP_FIELD(has_image_files);
   SKEP_FIELD(health_checked);
   SKEP_FIELD(interrupted);
   SKEP_FIELD(host_ports);
@@ -662,6 +666,8 @@ void fields(auto& visit, Is<model::Task> auto& value) {
   SKEP_FIELD(expected_volumes);
   SKEP_FIELD(awaits_expected_volumes);
   SKEP_FIELD(data);
+  SKEP_FIELD(observes_volumes);
+  SKEP_FIELD(expected_shares);
   visit(OrNone{value.resumes_on}, SKEP_WIRE(resumes_on));
   visit(OrNone{value.returns_to}, SKEP_WIRE(returns_to));
   SKEP_FIELD(generic_resources);

@@ -134,6 +134,18 @@ Status refuse_raised_upload(const model::Cluster& cluster, const model::ServiceS
                   "; deploy the stack as an administrator, with --build if it has one");
 }
 
+// A service gets the defaults that close something with the first change that affects it anyway.
+void settle_defaults(model::ServiceSpec& spec, const model::ServiceSpec* before,
+                     const model::Cluster& cluster, bool gets_new_tasks) {
+  const auto ports = [](const model::ServiceSpec& one) {
+    return one.endpoint.value_or(model::EndpointSpec()).ports;
+  };
+  const bool has_level = cluster.feature_level >= model::FeatureLevel::safe_defaults;
+  spec.task.confined |= has_level && gets_new_tasks;
+  spec.heeds_firewall = has_level && !ports(spec).empty() &&
+                        (gets_new_tasks || before->heeds_firewall || ports(spec) != ports(*before));
+}
+
 }  // namespace
 
 Status login_is_usable(const std::string& registry_auth) {
@@ -255,6 +267,7 @@ Status settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,
   SKEP_TRY(settle_schedule(spec));
   SKEP_TRY(check_volume_options(store, before, spec));
   if (before) spec.task.guarded_volumes = before->task.guarded_volumes;
+  spec.task.confined = before && before->task.confined;
   if (before) keep_template(before->task, spec);
   // Some fields of the task template grant access to the host and are derived from the service's
   // labels. Derive them again, because keep_template() may have put the old template back.
@@ -267,7 +280,9 @@ Status settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,
   // replace the service's tasks.
   std::optional<model::LogDriver>& logs = spec.task.cluster_log_driver;
   if (before) logs = before->task.cluster_log_driver;
-  if (!before || update::replaces_tasks(before->task, spec.task)) {
+  const bool gets_new_tasks = !before || update::replaces_tasks(before->task, spec.task);
+  settle_defaults(spec, before, *store.cluster(), gets_new_tasks);
+  if (gets_new_tasks) {
     logs = model::LogDriver{cluster.default_log_driver, cluster.default_log_options};
     const bool is_nodes_own =
         (logs->name.empty() || logs->name == model::kDefaultLogDriver) && logs->options.empty();

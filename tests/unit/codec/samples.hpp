@@ -76,6 +76,7 @@ inline model::Cluster cluster() {
                   "DNS key",     {"old"},      "relay"};
   c.https_credentials = {"A=b", "id", "key"};
   c.failing_sites = {"web"};
+  c.lineage = 7;
   c.backups = {3,        "/backups",           "{}",     {{1, 2}}, "@daily",
                "last=2", {{4}, {5}, {6}, {7}}, {{3, 4}}, "1MB",    {8}};
   c.backups.runs = {{{1}, {2}, "4f2a91c0", true, 3, "full"}};
@@ -220,6 +221,8 @@ inline model::ServiceSpec service_spec() {
   s.task.binds_host_paths = true;
   s.task.reload_signal = 12;
   s.task.reads_api_only = true;
+  s.task.confined = true;
+  s.heeds_firewall = true;
   s.task.container.devices = {{"/dev/sda", "/dev/xvda", "r"}};
   s.task.container.privileged = s.task.container.host_pid = true;
   s.task.container.router = true;
@@ -307,6 +310,9 @@ inline model::Task task() {
   t.volume_driver = "volume-btrfs";
   t.data = {{"data", {{1, 2}}, 3, true, {{4, 5}}}};
   t.resumes_on = {{6, 7}};
+  t.observes_volumes = true;
+  t.expected_shares = {"/srv/media"};
+  t.status.has_image_files = true;
   t.status.unwritten_folders = {"web_conf"};
   t.status.reloaded_version = 2;
   t.status.conditions.set(
