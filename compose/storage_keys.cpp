@@ -9,7 +9,6 @@
 #include "core/base/base64.hpp"
 #include "core/model/stack.hpp"
 #include "core/rules/local_volumes.hpp"
-#include "core/rules/project_folders.hpp"
 
 namespace skep::compose {
 namespace {
@@ -29,12 +28,12 @@ Status translate_mount(ServiceDraft& service, const Node& mount) {
   }
   const bool is_placed = service.node["deploy.placement.constraints"] ||
                          service.node["deploy.mode"].text.starts_with("global");
-  if (type == "bind" && !is_placed && !mount["read_only"].is_true() &&
-      model::is_data_path(source) && service.labels[model::kWrittenForLabel] == "machine") {
+  const bool is_data = !mount["read_only"].is_true() && !model::is_machine_path(source);
+  if (type == "bind" && !is_placed && is_data) {
     service.stack
         .notes
-            ["must exist on a node, and its service stays on the first node where it starts; "
-             "a placement constraint chooses that node"]
+            ["must exist on a node, and the services that mount it stay there; if several nodes "
+             "have it, a placement constraint chooses one"]
         .insert(source);
   } else if (type == "bind" && !is_placed && source.ends_with("/docker.sock")) {
     service.note(
@@ -42,11 +41,7 @@ Status translate_mount(ServiceDraft& service, const Node& mount) {
         "services");
   } else if (type == "bind" && !is_placed &&
              !starts_with_any(source, "/etc/localtime /etc/timezone /proc /sys /lib/modules")) {
-    service.stack
-        .notes
-            ["must exist on whichever node runs the service; a placement constraint keeps it with "
-             "its data"]
-        .insert(source);
+    service.stack.notes["must exist on whichever node runs the service"].insert(source);
   }
   if (type == "volume" && source.empty()) {
     for (const Node& label : mount.take("volume.labels"))
@@ -108,75 +103,6 @@ Result<std::string> data_of(const Translator& stack, const Node& file) {
                                       " needs a value; set it in the environment or in .env");
 }
 
-// Whether the name is a template that gives each replica a volume of its own.
-bool is_per_replica(const std::string& volume) {
-  return volume.find("{{") != volume.npos && volume.find(".Task.Slot") != volume.npos;
-}
-
-// The names of the local volumes that the spec's replicas should stay with. That leaves out the
-// volumes of a global service, and names with any template other than the replica's number.
-std::set<std::string> local_volumes_in(const Json& spec) {
-  std::set<std::string> names;
-  if (spec["Mode"].begin().key().starts_with("Global")) return names;
-  for (const Json& mount : value_at(spec, "/TaskTemplate/ContainerSpec/Mounts")) {
-    const Json& driver = value_at(mount, "/VolumeOptions/DriverConfig");
-    const std::string name = mount.value("Source", "");
-    const Json& labels = value_at(mount, "/VolumeOptions/Labels");
-    model::VolumeDriverConfig config;
-    if (!driver.is_null())
-      config = {driver.value("Name", ""), driver.value("Options", Variables())};
-    const bool local =
-        model::storage_of(config, labels.is_null() ? Variables() : labels.get<Variables>()) ==
-        model::Storage::local;
-    if (mount["Type"] == "volume" && local && !name.empty() &&
-        (name.find("{{") == name.npos || is_per_replica(name)))
-      names.insert(name);
-  }
-  return names;
-}
-
-// Labels the service so that each task inherits the anonymous volumes of the task that it replaces,
-// as in Compose. Jobs are skipped, because they have no next task. So are services with
-// start-first, where two tasks would write at once. A service that was written for Swarm and has no
-// named volumes also gets the volume policy "move". Swarm users expect such a service to move off a
-// dead node, instead of waiting for the anonymous volumes there.
-void keep_anonymous_volumes(ServiceDraft& service) {
-  const std::string mode = service.spec["Mode"].begin().key(), label(model::kAnonymousVolumesLabel);
-  if (mode.ends_with("Job") || service.labels.contains(label)) return;
-  if (service.node["deploy.update_config.order"].text == "start-first" ||
-      service.node["deploy.rollback_config.order"].text == "start-first") {
-    return service.detail(
-        "with start-first, each task gets new anonymous volumes; name those that hold data");
-  }
-  service.label(label, "keep");
-  const Json& mounts = value_at(service.container, "/Mounts");
-  const auto is_named = [](const Json& mount) {
-    return mount["Type"] == "volume" && !mount.value("Source", "").empty();
-  };
-  if (mode == "Replicated" && service.labels[model::kWrittenForLabel] == "swarm" &&
-      std::none_of(mounts.begin(), mounts.end(), is_named))
-    service.label(model::kVolumesLabel, "move");
-}
-
-// The project's folders that the spec mounts as volumes: each volume's name, and whether it is observed.
-std::map<std::string, bool> folders_in(const Json& spec) {
-  std::map<std::string, bool> folders;
-  for (const Json& mount : value_at(spec, "/TaskTemplate/ContainerSpec/Mounts")) {
-    const Json& labels = value_at(mount, "/VolumeOptions/Labels");
-    if (labels.contains(model::kStackFolderLabel))
-      folders[mount["Source"]] = labels.contains(model::kStackObservedLabel);
-  }
-  return folders;
-}
-
-// Whether the service mounts an external volume, which services of other stacks may use too.
-bool mounts_external_volume(const Translator& stack, const Node& service) {
-  return std::ranges::any_of(service["volumes"], [&](const Node& mount) {
-    const Node* volume = stack.project.tree["volumes"].find(mount["source"].text);
-    return volume && (*volume)["external"].is_true();
-  });
-}
-
 }  // namespace
 
 bool starts_with_any(const std::string& path, std::string_view prefixes) {
@@ -209,7 +135,6 @@ Status translate_mounts(ServiceDraft& service) {
   const Node& node = service.node;
   for (const Node& mount : node["volumes"]) SKEP_TRY(translate_mount(service, mount));
   for (const Node& entry : node.take("tmpfs")) SKEP_TRY(translate_tmpfs(service, entry));
-  keep_anonymous_volumes(service);
   const auto is_shm = [](const Json& mount) { return mount["Target"] == "/dev/shm"; };
   if (const Json& mounts = value_at(service.container, "/Mounts");
       node["shm_size"] && std::none_of(mounts.begin(), mounts.end(), is_shm))
@@ -244,68 +169,6 @@ Status translate_files(Translator& stack) {
     }
   }
   return {};
-}
-
-// Decides which services must run on the same node because they mount the same local volume. A
-// service written for `docker compose` expects all tasks that mount a volume to see the same files,
-// so those tasks are kept on one node. A service written for Docker Swarm expects each node to have
-// its own volume of that name. Such a service is kept with the volume's other services only if it
-// has a single replica and their placement constraints agree.
-void place_with_volumes(Translator& stack) {
-  std::map<std::string, std::set<Json>> constraints;  // by volume: its services' constraints
-  for (const Json& spec : stack.deploy["Services"]) {
-    const Json& own = value_at(spec, "/TaskTemplate/Placement/Constraints");
-    for (const std::string& volume : local_volumes_in(spec)) {
-      if (!own.empty()) constraints[volume].insert(own);
-    }
-  }
-  std::map<std::string, std::set<std::string>> sharing;  // by volume: the services that share it
-  auto next = stack.deploy["Services"].begin();
-  for (const Node& node : stack.project.tree["services"]) {
-    Json& spec = *next++;
-    const std::set<std::string> volumes = local_volumes_in(spec);
-    const bool may_be_shared =
-        mounts_volume_of_another(stack, node) || mounts_external_volume(stack, node);
-    const bool is_parted = std::ranges::any_of(
-        volumes, [&](const std::string& name) { return constraints[name].size() > 1; });
-    // The replicas that write to a project's folder share it, unless they also need separate volumes.
-    const std::map<std::string, bool> folders = folders_in(spec);
-    const bool is_single = !(node["deploy.replicas"].amount > 1);
-    const bool shares_folders =
-        folders.size() == volumes.size() && !node["deploy.placement.max_replicas_per_node"];
-    const bool spread = std::ranges::all_of(volumes, is_per_replica) ||
-                        (spec["Labels"][model::kWrittenForLabel] == "swarm" &&
-                         (is_parted || (!shares_folders && (!is_single || !may_be_shared))));
-    if (volumes.empty() ||
-        !spec["Labels"].emplace(std::string(model::kVolumesLabel), spread ? "pin" : "share").second)
-      continue;
-    stack
-        .details[spread ? "each replica stays with its volumes; each node has its own"
-                        : "a volume is a folder on one node, so all tasks that mount it run there, "
-                          "and wait if that node is down"]
-        .insert(node.key);
-    for (const std::string& volume : volumes) {
-      if (!spread && !is_per_replica(volume)) sharing[volume].insert(node.key);
-    }
-    const auto is_observed = [&](const std::string& name) {
-      return folders.contains(name) && folders.at(name);
-    };
-    if (!spread && !is_single) {
-      stack
-          .notes
-              [std::ranges::all_of(volumes, is_observed)
-                   ? "all its replicas run on one node, because its folders are writable; with :ro "
-                     "they spread"
-                   : "all its replicas write to the same volumes, which a database doesn't survive"]
-          .insert(node.key);
-    } else if (spread && !folders.empty() && (is_parted || !is_single)) {
-      stack.notes["each node has its own copy of its writable folders"].insert(node.key);
-    }
-  }
-  std::set<std::set<std::string>> noted;  // one volume is reason enough for the same services
-  for (const auto& [volume, members] : sharing) {
-    if (noted.insert(members).second) note_group(stack, members, "they share the volume " + volume);
-  }
 }
 
 }  // namespace skep::compose

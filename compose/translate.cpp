@@ -341,8 +341,7 @@ void ServiceDraft::label(std::string_view name, const std::string& value) const 
   if (!value.empty()) labels.emplace(std::string(name), value);
 }
 
-Result<Translation> translate(Project project, const Disk& disk,
-                              std::set<std::string> for_one_machine) {
+Result<Translation> translate(Project project, const Disk& disk) {
   const Node& services = project.tree["services"];
   if (services.children.empty())
     return fail(ErrorKind::invalid, project.inactive.empty()
@@ -352,14 +351,13 @@ Result<Translation> translate(Project project, const Disk& disk,
     return services.at.refuse(fmt::format("a stack can have at most {} services; split the stack",
                                           model::kStackServicesMax));
   Json deploy;
-  Translator stack{project, disk, deploy, std::move(for_one_machine)};
+  Translator stack{project, disk, deploy};
   Translation result{{}, {project.warnings.begin(), project.warnings.end()}, {}};
   SKEP_TRY(expand_volumes_from(stack, *project.tree.find("services")));
   SKEP_TRY(translate_networks(stack));
   for (const Node& service : services) SKEP_TRY(translate_service(stack, service, result.builds));
   SKEP_TRY(translate_files(stack));
   for (const auto& [path, upload] : stack.uploads) result.uploads.push_back(upload);
-  place_with_volumes(stack);
   group_services(stack);
   for (const std::string& name : project.inactive) {
     deploy["Keep"] += stack.fitted(stack.scoped(name));

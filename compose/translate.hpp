@@ -50,10 +50,7 @@ bool is_confidential(const std::string& path, std::string_view data);
 // Whether the file only makes git keep its folder, as .gitkeep does.
 bool is_placeholder(const std::string& path);
 
-// Builds the deploy request for `project`. `for_one_machine` has the full names of the deployed
-// services with the label skep.written-for=machine, which keep it unless the file has another value.
-// Errors: invalid, with file, line and what to change.
-Result<Translation> translate(Project project, const Disk& disk,
-                              std::set<std::string> for_one_machine = {});
+// Builds the deploy request for `project`. Errors: invalid, with file, line and what to change.
+Result<Translation> translate(Project project, const Disk& disk);
 
 }  // namespace skep::compose

@@ -14,8 +14,7 @@ std::string hash_suffix(const std::string& text);
 struct Translator {
   const Project& project;
   const Disk& disk;
-  Json& deploy;                           // the deploy request's body so far
-  std::set<std::string> for_one_machine;  // as in translate()
+  Json& deploy;  // the deploy request's body so far
   // These map each message for the user to the names of the services, networks etc. that it is about.
   // Translation says which is which.
   std::map<std::string, std::set<std::string>> notes{}, details{};
@@ -57,9 +56,6 @@ Json& add_reference(ServiceDraft& service, const std::string& object_type, const
 // Gives the service a mount at `target`, and returns it for the caller to complete.
 Json& add_mount(ServiceDraft& service, const char* type, const std::string& target);
 
-// Whether `service` shares storage with another service of the project. That is so if both mount
-// the same named volume, or if `service` writes to a project folder that the other service mounts.
-bool mounts_volume_of_another(const Translator& stack, const Node& service);
 // The service whose network `service` uses through `network_mode: service:` or `container:`, directly
 // or through others. That is `service` itself if its mode names no service of the project.
 const Node& network_owner(const Translator& stack, const Node& service);
@@ -76,10 +72,6 @@ Status translate_ports(ServiceDraft& service);
 Status translate_files(Translator& stack);
 Status translate_mounts(ServiceDraft& service);
 Status translate_relative_bind(ServiceDraft& service, const Node& mount);
-// Sets the label skep.volumes on each service with local volumes: "share" keeps all tasks that use
-// a volume on one node, and "pin" keeps each replica with its own volumes. Call this after all
-// services have been translated.
-void place_with_volumes(Translator& stack);
 
 // Adds to each service's `volumes` the mounts that its `volumes_from` stands for. `services` is part
 // of the tree that `stack` translates, so call this first. Errors: invalid.

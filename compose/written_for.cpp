@@ -5,9 +5,8 @@
 //
 // - Swarm restarts a program that has exited with 0, and hides and kills one that is slow to become
 //   healthy. An author has had one tool in mind, so the *file* decides this: skep.startup.
-// - Three replicas with a named volume share one folder under Compose, and have a folder on each node
-//   under Swarm. Each *service* decides this, so that a constraint on one doesn't untie another from
-//   its data: skep.written-for.
+// - On one machine, services reach each other at localhost and through Docker's socket. Each *service*
+//   decides whether it stays with those (groups.cpp): skep.written-for.
 //
 // The file may set both labels. The rest of the translation reads only them.
 //
@@ -18,7 +17,6 @@
 #include "compose/translator.hpp"
 #include "core/base/text.hpp"
 #include "core/model/stack.hpp"
-#include "core/rules/local_volumes.hpp"
 
 namespace skep::compose {
 namespace {
@@ -55,31 +53,7 @@ std::string sign_in_file(const Translator& stack) {
   return "";
 }
 
-// Returns why the service may keep data on several nodes, such as "deploy.replicas", or "".
-std::string sign_in_service(const ServiceDraft& service) {
-  const Node& node = service.node;
-  if (std::string key = key_of_swarm(service.stack, node); !key.empty()) return key;
-  // Several replicas suggest that the service was written for Swarm, unless it shares a volume with
-  // another service. Then the replicas probably need that service's files, as an application's job
-  // runners do, and so expect to run on one machine.
-  const Node& replicas = node["deploy.replicas"];
-  if (replicas.amount > 1 && !replicas.was_scale && !mounts_volume_of_another(service.stack, node))
-    return "deploy.replicas";
-  return "";
-}
-
-// Whether the service mounts something that may hold its data.
-bool mounts_data(const Node& service) {
-  for (const Node& mount : service["volumes"]) {
-    if (mount["type"].text == "volume") return true;
-    if (mount["type"].text != "bind" || mount["read_only"].is_true()) continue;
-    if (mount["source"].was_relative || model::is_data_path(mount["source"].text)) return true;
-  }
-  return false;
-}
-
-}  // namespace
-
+// Whether `service` mounts a named volume or writes to a folder that another service of the project mounts.
 bool mounts_volume_of_another(const Translator& stack, const Node& service) {
   std::set<std::string> own;
   for (const Node& mount : service["volumes"]) {
@@ -96,22 +70,26 @@ bool mounts_volume_of_another(const Translator& stack, const Node& service) {
   return false;
 }
 
+// Several replicas suggest that the service was written for Swarm, unless it shares a volume with
+// another service, as an application's job runners do.
+bool is_for_swarm(const ServiceDraft& service) {
+  const Node& replicas = service.node["deploy.replicas"];
+  return !key_of_swarm(service.stack, service.node).empty() ||
+         (replicas.amount > 1 && !replicas.was_scale &&
+          !mounts_volume_of_another(service.stack, service.node));
+}
+
+}  // namespace
+
 Status decide_written_for(ServiceDraft& service) {
+  // Who writes this label means replicas that have a volume on each node, as in Swarm.
+  if (service.labels.value(model::kWrittenForLabel, "") == "swarm" &&
+      service.node["deploy.replicas"].amount > 1 && service.node["volumes"])
+    service.label(model::kVolumesLabel, "pin");
   if (service.labels.contains(model::kWrittenForLabel)) return {};
   Translator& stack = service.stack;
-  const std::string sign = sign_in_service(service);
-  const bool was_for_machine = stack.for_one_machine.contains(service.spec["Name"]);
-  const bool is_for_machine = sign.empty() || was_for_machine;
+  const bool is_for_machine = !is_for_swarm(service);
   service.label(model::kWrittenForLabel, is_for_machine ? "machine" : "swarm");
-  if (!sign.empty() && mounts_data(service.node) && was_for_machine) {
-    service.note(
-        "its local data stays on one node, as in its first deploy; for a volume on each node, "
-        "add the label skep.written-for=swarm");
-  } else if (!sign.empty() && mounts_data(service.node)) {
-    service.detail("written for a swarm, as " + sign +
-                   " shows, so replicas on different nodes have separate local data; to keep it on "
-                   "one node, add the label skep.written-for=machine");
-  }
   if (!stack.sign_of_swarm) stack.sign_of_swarm = sign_in_file(stack);
   const bool is_swarms_file = !stack.sign_of_swarm->empty();
   if (is_swarms_file == is_for_machine)

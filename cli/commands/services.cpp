@@ -138,14 +138,34 @@ std::string ports_text(const Json& service) {
   return text;
 }
 
+// Says why the replicas of these services are on one node, if they must be.
+Result<std::string> group_notes(const Daemon& daemon, const Strings& services) {
+  std::string notes;
+  if (services.empty()) return notes;
+  SKEP_TRY_ASSIGN(const Json groups, daemon.get("/skep/v1/placement-groups"));
+  for (const Json& group : groups) {
+    for (const Json& reason : array_at(group, "/Reasons")) {
+      for (const Json& member : array_at(reason, "/Services")) {
+        if (std::ranges::count(services, member) == 0) continue;
+        notes += fmt::format("\nThe replicas of {} run on one node, because they {}.\n",
+                             text_at(member, ""), model::printable(text_at(reason, "/Text")));
+      }
+    }
+  }
+  return notes;
+}
+
 Result<int> list_tasks(const TaskListOptions& options, const Strings& names, const Daemon& daemon) {
-  Strings ids;
+  Strings ids, grouped;
   std::string notes;  // on blocked updates and schedules, which no task's row would show
   std::string missing;
   for (const std::string& name : names) {
     const Result<Json> service = daemon.get(service_path(name));
     if (service) {
       ids.push_back(text_at(*service, "/ID"));
+      if (integer_at(*service, "/Spec/Mode/Replicated/Replicas") > 1 &&
+          !array_at(*service, "/Spec/TaskTemplate/ContainerSpec/Mounts").empty())
+        grouped.push_back(text_at(*service, "/Spec/Name"));
       const std::string update = text_at(*service, "/UpdateStatus/Message");
       const std::string stage = text_at(*service, "/UpdateStatus/Stage");
       if (stage == model::kAwaitsService || stage == model::kAwaitsPromotion)
@@ -167,6 +187,8 @@ Result<int> list_tasks(const TaskListOptions& options, const Strings& names, con
     SKEP_TRY(print_tasks(daemon, tasks, options));
     if (!options.quiet && !options.format) {
       print_last_failures(daemon, tasks, options);
+      SKEP_TRY_ASSIGN(const std::string groups, group_notes(daemon, grouped));
+      notes += groups;
       std::fputs(notes.c_str(), stderr);
     }
   }

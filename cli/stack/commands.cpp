@@ -361,53 +361,6 @@ Status build_missing_images(const Daemon& daemon, const DeployOptions& options,
   return build_images(daemon, request);
 }
 
-// Looks for nodes that already have the services' local volumes, and tells the managers, so that a
-// service's first task starts where its data is. By themselves, the managers learn of a volume only
-// when a task uses it, so they would miss a volume that was restored or filled beforehand. After a
-// service is renamed, they would also miss its volume as long as the service with the old name
-// exists.
-Status find_filled_volumes(const Daemon& daemon, const Json& services, StackClient& stack) {
-  SKEP_TRY_ASSIGN(const Json volume_nodes, daemon.get("/skep/v1/volume-nodes"));
-  std::map<std::string, std::set<std::string>> users;  // the services that have had each volume
-  for (const Json& record : volume_nodes)
-    users[text_at(record, "/Volume")].insert(text_at(record, "/Service"));
-  // A folder that the managers know as unwritten is on no node in particular.
-  SKEP_TRY_ASSIGN(const Json records, daemon.get("/skep/v1/volume-records"));
-  std::set<std::string> unwritten;
-  for (const Json& record : records) {
-    if (flag_at(record, "/Unwritten")) unwritten.insert(text_at(record, "/Name"));
-  }
-  for (const Json& spec : services) {
-    const std::string policy = text_at(spec, "/Labels/skep.volumes");
-    const bool is_single = !(value_at(spec, "/Mode/Replicated/Replicas") > 1);
-    if (policy != "share" && (policy != "pin" || !is_single)) continue;
-    for (const Json& mount : array_at(spec, "/TaskTemplate/ContainerSpec/Mounts")) {
-      const std::string name = text_at(mount, "/Source");
-      const bool is_remote =
-          !value_at(mount, "/VolumeOptions/DriverConfig/Options/device").is_null();
-      if (mount["Type"] != "volume" || is_remote || unwritten.contains(name) ||
-          name.find("{{") != name.npos || name.empty() ||
-          (policy == "share" && users.contains(name)) ||
-          !users[name].insert(text_at(spec, "/Name")).second)
-        continue;
-      const Result<VolumeSite> site =
-          find_volume(daemon, {}, name, VolumeAccess::read,
-                      "choose a node with a placement constraint, if it has data");
-      if (!site) stack.warn(site.error().message);
-      if (!site || site->kind != VolumeSite::Kind::local) continue;
-      const std::string found = "volume " + name + " is on " + site->hostname;
-      const Result<Json> recorded = daemon.post(
-          "/skep/v1/volume-nodes",
-          {{"Service", spec["Name"]}, {"Slot", 1}, {"Volume", name}, {"Hostname", site->hostname}});
-      if (!recorded)
-        return fail(
-            recorded.error().within(found + ", which an administrator's deploy must record"));
-      stack.tell("note: " + found + ", so its services run there", stderr);
-    }
-  }
-  return {};
-}
-
 // The commit that is checked out in `folder`, such as "1a2b3c4 Fix the cart". Empty outside a repository.
 std::string commit_in(const std::string& folder) {
   constexpr size_t kCharactersMax = 60;  // so it fits a message in any script
@@ -449,7 +402,6 @@ Result<Json> send_project(const DeployOptions& options, const compose::Project& 
   body["ResolveImage"] = options.resolve_image.value_or("always");
 
   SKEP_TRY(stack.note_running());  // again, because a build may take long
-  if (!options.wait.dry_run) SKEP_TRY(find_filled_volumes(daemon, body["Services"], stack));
   FolderOptions folders{options.refill, options.wait.dry_run, options.wait.quiet};
   const auto upload_and_send = [&](Json request) -> Status {
     SKEP_TRY_ASSIGN(const Strings warnings,
@@ -473,13 +425,7 @@ Result<int> deploy_project(const DeployOptions& options, const Strings& argument
   SKEP_TRY_ASSIGN(const compose::Project project, options.project.load(arguments));
   StackClient stack(daemon, project.name, options.wait);
   const Status reached = stack.note_running();
-  std::set<std::string> for_one_machine;
-  for (const Json& service : stack.services_before()) {
-    if (text_at(service, std::string("/Spec/Labels/") + model::kWrittenForLabel) == "machine")
-      for_one_machine.insert(text_at(service, "/Spec/Name"));
-  }
-  SKEP_TRY_ASSIGN(const compose::Translation translation,
-                  compose::translate(project, LocalDisk(), for_one_machine));
+  SKEP_TRY_ASSIGN(const compose::Translation translation, compose::translate(project, LocalDisk()));
   SKEP_TRY(reached);  // a mistake in the file shows even without a cluster
   const Result<Json> specs = send_project(options, project, translation, daemon, stack);
   stack.print_notes(translation);

@@ -284,9 +284,14 @@ void end_main_copy(store::Draft& draft, DataId id, bool is_given_up) {
     row.mounts.clear();
   });
   if (before) release_from_lasting_holds(draft, before->name);
-  // A removed service's claim would make its next deploy wait for data that is no more.
+  // A removed service's claim would make its next deploy wait for data that is no more. That of a replica
+  // that was scaled away would keep it from the others' data.
   for (const ClaimRow& claim : claims_on(draft, id)) {
-    if (!draft.service_by_name(claim->service)) release(draft, claim->id);
+    const store::Row<model::Service> service = draft.service_by_name(claim->service);
+    const store::Row<model::ServiceSpec> spec = service ? draft.spec_of(*service) : nullptr;
+    const uint64_t slots = spec && !service->job ? model::concurrent_tasks(*spec) : 0;
+    if (!spec || (slots > 0 && claim->slot > slots && model::shares_volumes(*spec)))
+      release(draft, claim->id);
   }
 }
 
@@ -336,6 +341,7 @@ Status note_files(store::Draft& draft, const model::VolumeNews& news, model::IdS
       storage_of(draft, row.driver.value_or(model::VolumeDriverConfig()), row.labels);
   if (storage == model::Storage::memory) return {};
   row.shared = storage == model::Storage::shared;
+  row.reported_shared |= told.reported_shared;
   row.hostname = node->description.hostname;
   row.state = State::live;
   row.filled |= news.kind != Kind::made;

@@ -60,7 +60,7 @@ Status check_room(const store::View& view, const Operation& operation, const std
   }
   for (const ClaimRow& claim : claims_on(view, there->id)) {
     if (is_current(view, *claim) &&
-        !model::shares_volumes(*view.spec_of(*view.service_by_name(claim->service))))
+        !model::insists_on_sharing(*view.spec_of(*view.service_by_name(claim->service))))
       return fail(
           ErrorKind::conflict,
           fmt::format("{}.{} has its own volume {} on {}; remove that, or choose another node",

@@ -88,7 +88,7 @@ bool is_still_mounted(const store::View& view, const model::ServiceMount& mount)
   if (!service) return false;
   const store::Row<model::ServiceSpec> spec = view.spec_of(*service);
   if (!mount.source.empty()) return mount_in(*spec, mount) != nullptr;
-  return model::keeps_anonymous_volumes(spec->labels) &&
+  return model::may_keep_anonymous_volumes(*spec) &&
          (mount.target.empty() || mount_in(*spec, mount) != nullptr);
 }
 

@@ -44,6 +44,24 @@ std::vector<DataRow> named(const store::View& view, const std::string& name) {
   return rows;
 }
 
+std::vector<DataRow> with_files(const store::View& view, const std::string& name) {
+  std::vector<DataRow> rows = named(view, name);
+  std::erase_if(rows, [&](const DataRow& row) {
+    return row->state == Data::State::expected || row->unwritten || row->shared ||
+           row->reported_shared || is_lost(view, *row);
+  });
+  return rows;
+}
+
+bool is_known_as_share(const store::View& view, const std::string& name) {
+  return std::ranges::any_of(
+      named(view, name), [](const DataRow& row) { return row->shared || row->reported_shared; });
+}
+
+bool are_one_tree(const std::string& path, const std::string& other) {
+  return model::is_in_folder(path, other) || model::is_in_folder(other, path);
+}
+
 std::vector<DataRow> on(const store::View& view, model::NodeId node) {
   std::vector<DataRow> rows = present_among(view, store::data_node_tag(node));
   std::erase_if(rows, [&](const DataRow& row) { return row->node != node; });
@@ -141,14 +159,14 @@ ClaimRow nearest_claim(const store::View& view, const model::Task& task, const s
              : found;
 }
 
-DataRow only_filled(const store::View& view, const std::string& name) {
+DataRow only_prepared(const store::View& view, const std::string& name) {
   constexpr size_t kRowsReadMax = 16;  // a name that is on more nodes is in use
   if (view.tagged_ids(store::Kind::data, store::name_tag(name)).size() > kRowsReadMax)
     return nullptr;
-  std::vector<DataRow> rows = named(view, name);
-  std::erase_if(rows, [&](const DataRow& one) {
-    return !one->filled || one->unwritten || one->shared || is_lost(view, *one);
-  });
+  std::vector<DataRow> rows = with_files(view, name);
+  const bool any_filled = std::ranges::any_of(rows, &Data::filled);
+  std::erase_if(
+      rows, [&](const DataRow& one) { return any_filled ? !one->filled : !one->mounts.empty(); });
   return rows.size() == 1 ? rows.front() : nullptr;
 }
 
@@ -257,9 +275,9 @@ std::vector<std::string> slot_volumes(const store::View& view, const model::Task
       if (is_named_after_node(view, task, *claim)) names.push_back(claim->volume);
     }
   }
-  if (!model::keeps_anonymous_volumes(spec->labels)) return names;
   std::vector<std::string> claimed;
   for (const ClaimRow& claim : slot_claims(view, task)) claimed.push_back(claim->volume);
+  if (claimed.empty()) return names;
   for (std::string& name : model::anonymous_volumes_among(task, *spec, std::move(claimed))) {
     if (std::ranges::count(names, name) == 0) names.push_back(std::move(name));
   }

@@ -26,6 +26,12 @@ inline bool is_in_cluster(const store::Row<model::Node>& node) {
 DataRow at(const store::View& view, model::NodeId node, const std::string& name);
 // The data of exactly this name, on all nodes.
 std::vector<DataRow> named(const store::View& view, const std::string& name);
+// Those of named() that are local and within reach, and have files that no upload would bring again.
+std::vector<DataRow> with_files(const store::View& view, const std::string& name);
+// Whether some node has a share under this name, or no files at all, as with a socket.
+bool is_known_as_share(const store::View& view, const std::string& name);
+// Whether one of two clean paths is the other, or lies inside it.
+bool are_one_tree(const std::string& path, const std::string& other);
 // The data whose main copy is on the node, which may have been removed.
 std::vector<DataRow> on(const store::View& view, model::NodeId node);
 // The data that a service of this name has mounted.
@@ -63,8 +69,8 @@ std::vector<ClaimRow> slot_claims(const store::View& view, const model::Task& ta
 // successor. Adds the rows that it reads to `reads`.
 ClaimRow nearest_claim(const store::View& view, const model::Task& task, const std::string& volume,
                        size_t& reads);
-// The local data of this name if an administrator has filled it on exactly one node; or null.
-DataRow only_filled(const store::View& view, const std::string& name);
+// The local data of this name if exactly one node has it from a person, who has filled or made it; or null.
+DataRow only_prepared(const store::View& view, const std::string& name);
 // Whether the claim's slot would mount its volume now. False if the service was removed.
 bool is_current(const store::View& view, const model::VolumeClaim& claim);
 

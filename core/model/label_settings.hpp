@@ -44,15 +44,15 @@ inline constexpr Nanoseconds kRebootGraceDefault = std::chrono::minutes(10);
 // condition: `started`, `healthy` or, for a job, `completed`. A restart doesn't wait for them.
 // Example: skep.depends-on=db:healthy,migrate:completed
 inline constexpr const char* kDependsOnLabel = "skep.depends-on";
-// Service label: What happens if a replica can't run on the node that has its local volumes. With
-// `pin`, it waits for that node. With `move`, it starts on another node, without its data. With
-// `share`, it waits too, and all services with this value that mount the same volume run on one
-// node. The default is `pin` for a service of one replica, and `move` for all others.
-// Example: skep.volumes=share
+// Service label: Overrules where tasks with local volumes and binds run. By default, all that mount
+// one run on its node, and wait for that node. With `pin`, the replicas spread, and each waits for
+// the node with its own data. With `move`, they spread, and start elsewhere without their data. With
+// `share`, they stay together even if the spec would part them.
+// Example: skep.volumes=move
 inline constexpr std::string_view kVolumesLabel = "skep.volumes";
 // Service label: With `allow`, a start-first update runs the old and the new task on one local
 // volume at the same time, which would corrupt a database. With `prevent`, the default, a service
-// that writes to a local volume always stops the old task first.
+// that writes to a volume or a bind stops the old task first.
 // Example: skep.volume-overlap=allow
 inline constexpr std::string_view kVolumeOverlapLabel = "skep.volume-overlap";
 // Service label: With the value `stay`, a global service also runs on drained and paused nodes. A
@@ -93,7 +93,7 @@ struct LabelSettings {
   Nanoseconds progress_deadline = kProgressDeadlineDefault;
   Nanoseconds drain_time = kDrainDefault;
   std::optional<Nanoseconds> node_loss_grace;  // absent: the default depends on the task
-  std::optional<VolumePolicy> volume_policy;   // absent: the default depends on the mode
+  std::optional<VolumePolicy> volume_policy;   // absent: see volume_policy()
   std::vector<Dependency> dependencies;        // in the label's order
   bool stays_on_drain = false;
   bool is_stopped = false;

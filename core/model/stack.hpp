@@ -24,9 +24,9 @@ inline constexpr const char* kStackLabel = "com.docker.stack.namespace";
 // name.
 inline constexpr const char* kOriginalNameLabel = "skep.stack.original-name";
 // Service label: Whether the service's Compose file was written for one `machine` or for a `swarm`.
-// On one machine, all tasks that mount a volume see the same data, so skep keeps them on one node.
-// It is also the default of `skep.startup`. Without the label, `skep stack deploy` decides by the
-// keys that the file uses.
+// Those for one machine stay with the services whose network or Docker socket they use. It is also
+// the default of `skep.startup`. Without the label, `skep stack deploy` decides by the keys that the
+// file uses.
 // Example: skep.written-for=swarm
 inline constexpr const char* kWrittenForLabel = "skep.written-for";
 // Service label: How a task with a health check starts. With `compose`, failed checks don't count

@@ -159,29 +159,38 @@ std::set<std::string> dependency_names(const model::ServiceSpec& spec) {
   return names;
 }
 
-// The anonymous volumes to store in the task's status. Its node isn't trusted, so names in
-// `reported` that don't belong to the task's slot are dropped. Once stored, the list never changes.
-std::vector<std::string> anonymous_volumes_of(const store::View& view, const model::Task& task,
-                                              std::vector<std::string> reported) {
-  if (reported.empty() || !task.status.anonymous_volumes.empty())
-    return task.status.anonymous_volumes;
-  const size_t mounts = view.spec_of(task)->task.container.mounts.size();
-  reported.resize(std::min(reported.size(), mounts + model::kImageVolumesMax));
+// Those of the `reported` names that are of the task's slot. Its node isn't trusted.
+std::vector<std::string> own_anonymous_volumes(const model::Task& task,
+                                               const model::ServiceSpec& spec,
+                                               std::vector<std::string> reported) {
+  reported.resize(
+      std::min(reported.size(), spec.task.container.mounts.size() + model::kImageVolumesMax));
   std::erase_if(reported,
                 [](const std::string& name) { return !model::validate_volume_name(name); });
-  return model::anonymous_volumes_among(task, *view.spec_of(task), std::move(reported));
+  return model::anonymous_volumes_among(task, spec, std::move(reported));
 }
 
-// Those of the `reported` names that `spec` mounts as observed folders. A node's word can free a
-// replica only from such a volume.
-std::vector<std::string> observed_among(const model::ServiceSpec& spec,
-                                        const std::vector<std::string>& reported) {
-  std::vector<std::string> names;
-  for (const model::Mount& mount : spec.task.container.mounts) {
-    if (model::is_observed(mount) && std::ranges::count(reported, mount.source) > 0)
-      names.push_back(mount.source);
+// Drops from `status` what the task's node may not say about its volumes. The list of anonymous volumes only
+// grows, and a node's word can free a replica only from what is observed.
+void vet_volumes(const model::Task& task, const model::ServiceSpec& spec,
+                 model::TaskStatus& status) {
+  std::vector<std::string> kept = task.status.anonymous_volumes;
+  for (std::string& name : own_anonymous_volumes(task, spec, status.anonymous_volumes)) {
+    if (std::ranges::count(kept, name) == 0 &&
+        kept.size() < spec.task.container.mounts.size() + model::kImageVolumesMax)
+      kept.push_back(std::move(name));
   }
-  return names;
+  std::vector<std::string> unwritten;
+  for (const model::Mount& mount : spec.task.container.mounts) {
+    if (model::is_observed(mount) && model::is_unwritten(status, mount.source))
+      unwritten.push_back(mount.source);
+  }
+  for (std::string& name : own_anonymous_volumes(task, spec, status.unwritten_folders)) {
+    if (task.observes_volumes && std::ranges::count(kept, name) == 0)
+      unwritten.push_back(std::move(name));
+  }
+  status.anonymous_volumes = std::move(kept);
+  status.unwritten_folders = std::move(unwritten);
 }
 
 // The conditions to store: those of `reported` that a node may write, and the leader's own from
@@ -748,9 +757,7 @@ void report_status(store::Draft& draft, model::NodeId node,
     volumes.resize(std::min(volumes.size(), draft.spec_of(*task)->task.container.mounts.size()));
     for (std::string& name : volumes)
       name.resize(std::min(name.size(), model::kVolumeNameLengthMax));
-    status.unwritten_folders = observed_among(*draft.spec_of(*task), status.unwritten_folders);
-    status.anonymous_volumes =
-        anonymous_volumes_of(draft, *task, std::move(status.anonymous_volumes));
+    vet_volumes(*task, *draft.spec_of(*task), status);
     allowance.fit(status, task->status);
     status.applied_at = task->status.applied_at;
     if (status == task->status) continue;

@@ -10,10 +10,10 @@
 #include <cstdio>
 
 #include "core/base/text.hpp"
-#include "core/model/stack.hpp"
 #include "core/rules/features.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/mounts.hpp"
+#include "core/rules/networks.hpp"
 #include "core/rules/task_templates.hpp"
 #include "core/templates/template.hpp"
 
@@ -24,6 +24,13 @@ namespace {
 constexpr std::string_view kSystemPaths[] = {
     "/dev/",         "/proc/",           "/sys/",           "/run/",         "/var/run/",
     "/lib/modules/", "/var/lib/docker/", "/etc/localtime/", "/etc/timezone/"};
+// What is in these folders belongs to the machine's system.
+constexpr std::string_view kProgramFolders[] = {
+    "/bin/",      "/sbin/",    "/lib/",           "/usr/bin/",
+    "/usr/sbin/", "/usr/lib/", "/usr/local/bin/", "/usr/share/zoneinfo/"};
+// These do too, but a service may have a folder of its own below them.
+constexpr std::string_view kMachinePaths =
+    "/tmp /var/tmp /var/log /etc/hosts /etc/hostname /etc/resolv.conf /etc/machine-id";
 
 // Expands the template in a volume's name. Returns "" if the name depends on the task's id or node,
 // and so differs between the tasks of one replica. expand_hostname() is used for its low limit on a
@@ -43,21 +50,62 @@ std::string slot_volume_name(const std::string& source, const Task& task, const 
 }  // namespace
 
 VolumePolicy volume_policy(const ServiceSpec& spec) {
-  const bool is_single = spec.mode == Mode(Replicated{1});
-  return spec.settings.volume_policy.value_or(is_single ? VolumePolicy::pin : VolumePolicy::move);
+  if (spec.settings.volume_policy) return *spec.settings.volume_policy;
+  const bool waits =
+      !is_global(spec.mode) && (concurrent_tasks(spec) <= 1 ||
+                                std::ranges::any_of(spec.task.container.mounts, &may_be_local) ||
+                                !data_binds(spec.task, spec.labels).empty());
+  return waits ? VolumePolicy::pin : VolumePolicy::move;
+}
+
+uint64_t concurrent_tasks(const ServiceSpec& spec) {
+  if (const auto* service = std::get_if<Replicated>(&spec.mode)) return service->replicas;
+  const auto* job = std::get_if<ReplicatedJob>(&spec.mode);
+  if (!job) return 0;
+  return std::min(job->total_completions, job->max_concurrent ? job->max_concurrent : UINT64_MAX);
+}
+
+bool has_one_replica_per_node(const ServiceSpec& spec) {
+  const auto is_fixed = [](const PortConfig& port) { return port.published != 0; };
+  return (spec.task.placement && spec.task.placement->max_replicas_per_node == 1) ||
+         std::ranges::any_of(host_ports_of(spec), is_fixed);
+}
+
+bool runs_apart(const ServiceSpec& spec) {
+  const uint64_t tasks = concurrent_tasks(spec);
+  if (tasks <= 1) return is_global(spec.mode);
+  const std::optional<Placement>& placement = spec.task.placement;
+  const uint64_t limit = placement ? placement->max_replicas_per_node : 0;
+  return (limit != 0 && limit < tasks) || (placement && !placement->spread_over.empty()) ||
+         has_one_replica_per_node(spec) || joins(spec.task, kHostNetwork);
+}
+
+bool allows_overlap(const ServiceSpec& spec) {
+  return label_value(spec.labels, kVolumeOverlapLabel) == "allow";
 }
 
 bool must_stop_first(const ServiceSpec& spec, const IsLocal& is_local) {
-  if (label_value(spec.labels, kVolumeOverlapLabel) == "allow") return false;
-  const auto writes_locally = [&](const Mount& mount) {
-    return !mount.read_only && is_local(mount);
+  if (allows_overlap(spec)) return false;
+  // Several replicas write to a share at the same time anyway.
+  const auto is_written_alone = [&](const Mount& mount) {
+    return concurrent_tasks(spec) == 1 && mount.type == MountType::volume && mount.volume &&
+           mount.volume->driver && !mount.source.empty() &&
+           storage_of(*mount.volume->driver, mount.volume->labels) != Storage::memory;
+  };
+  const auto writes = [&](const Mount& mount) {
+    return !mount.read_only && (is_local(mount) || is_written_alone(mount));
   };
   return keeps_anonymous_volumes(spec.labels) ||
-         std::ranges::any_of(spec.task.container.mounts, writes_locally) ||
+         std::ranges::any_of(spec.task.container.mounts, writes) ||
          !data_binds(spec.task, spec.labels).empty();
 }
 
 bool shares_volumes(const ServiceSpec& spec) {
+  return spec.labels.contains(std::string(kVolumesLabel)) ? insists_on_sharing(spec)
+                                                          : !runs_apart(spec);
+}
+
+bool insists_on_sharing(const ServiceSpec& spec) {
   return label_value(spec.labels, kVolumesLabel) == "share";
 }
 
@@ -103,6 +151,13 @@ bool is_data_path(const std::string& path) {
                               [&](std::string_view system) { return folder.starts_with(system); });
 }
 
+bool is_machine_path(const std::string& path) {
+  const std::string clean = clean_path(path);
+  return !is_data_path(clean) || is_among(clean, kMachinePaths) ||
+         std::ranges::any_of(kProgramFolders,
+                             [&](std::string_view top) { return (clean + "/").starts_with(top); });
+}
+
 bool is_data_bind(const Mount& mount) {
   return mount.type == MountType::bind && !mount.read_only && is_data_path(mount.source);
 }
@@ -110,11 +165,9 @@ bool is_data_bind(const Mount& mount) {
 std::vector<std::string> data_binds(const TaskSpec& task, const Labels& service_labels) {
   std::vector<std::string> paths;
   for (const Mount& mount : task.container.mounts) {
-    if (is_data_bind(mount)) paths.push_back(mount.source);
+    if (is_data_bind(mount) && (!is_machine_path(mount.source) || guards_data(service_labels)))
+      paths.push_back(mount.source);
   }
-  if (!paths.empty() && label_value(service_labels, kWrittenForLabel) != "machine" &&
-      !guards_data(service_labels))
-    paths.clear();
   return paths;
 }
 
@@ -165,6 +218,12 @@ bool keeps_anonymous_volumes(const Labels& service_labels) {
   return label == service_labels.end() ? needs_snapshots(service_labels) : label->second == "keep";
 }
 
+bool observes_anonymous_volumes(const ServiceSpec& spec) {
+  static const std::string kLabel(kAnonymousVolumesLabel), kOneOff(kAttendedLabel);
+  return !is_job(spec.mode) && !spec.labels.contains(kLabel) && !spec.labels.contains(kOneOff) &&
+         !needs_snapshots(spec.labels);
+}
+
 // Returns a prefix such as "web.1.anon". For a global service, the slot's node id is left out: it
 // changes when the machine rejoins the cluster, and the volume's name would change with it.
 std::string anonymous_volume_prefix(const Task& task) {
@@ -184,7 +243,7 @@ std::string anonymous_volume_name(const std::string& prefix, const std::string& 
 
 std::vector<std::string> anonymous_volumes_among(const Task& task, const ServiceSpec& spec,
                                                  std::vector<std::string> names) {
-  if (!keeps_anonymous_volumes(spec.labels)) return {};
+  if (names.empty() || !may_keep_anonymous_volumes(spec)) return {};
   const std::string prefix = anonymous_volume_prefix(task);
   // Keep only this slot's anonymous volumes. Matching the prefix isn't enough: the volumes of a
   // service named "web.1.anon-x" also begin with the prefix for slot 1 of "web". Their names have

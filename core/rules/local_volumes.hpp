@@ -18,15 +18,24 @@
 
 namespace skep::model {
 
-// What a slot does if it can't run on the node with its local volumes: wait (`pin`), or start
-// elsewhere without the data (`move`). Set by the label skep.volumes. The default is `pin` for a
-// service with one replica, and otherwise `move`.
+// What a slot does if it can't run on the node with its local data: wait (`pin`), or start elsewhere
+// without it (`move`). Without the label skep.volumes it waits, unless it is one of several replicas that
+// have only anonymous volumes.
 VolumePolicy volume_policy(const ServiceSpec& spec);
 
+// Whether the spec itself keeps its tasks from running on one node, so that each place has its own data.
+bool runs_apart(const ServiceSpec& spec);
+// Whether no node can run two of its replicas.
+bool has_one_replica_per_node(const ServiceSpec& spec);
+// How many of its tasks run at a time; 0 in the global modes.
+uint64_t concurrent_tasks(const ServiceSpec& spec);
+
+// Whether the label skep.volume-overlap lets an old and a new task write to the same data.
+bool allows_overlap(const ServiceSpec& spec);
 // Whether updates and rollbacks to this spec are stop-first, whatever order it asks for. That is so
-// if its tasks write to a local volume, because two database servers on one volume corrupt it. The
-// label skep.volume-overlap=allow turns this protection off. `is_local` tells of a mount whether its
-// volume may be local, as data::may_be_local() does.
+// if its tasks write to local data, or its only task to a share, because two database servers on one
+// volume corrupt it. `is_local` tells of a mount whether its volume may be local, as
+// data::may_be_local() does.
 using IsLocal = std::function<bool(const Mount&)>;
 bool must_stop_first(const ServiceSpec& spec, const IsLocal& is_local);
 
@@ -50,11 +59,13 @@ bool may_be_local(const Mount& mount);
 // Whether a service might keep its data in a writable bind mount of this host path. False for
 // sockets, and for system paths such as /run.
 bool is_data_path(const std::string& path);
+// Whether the path is the machine's own, as /tmp, /var/log and /usr/bin are. It then counts as data only
+// under a label that says so.
+bool is_machine_path(const std::string& path);
 // Whether the mount is a writable bind of a path that may hold data.
 bool is_data_bind(const Mount& mount);
-// Returns the source paths of the binds that tie a slot to a node. Those are all that may hold
-// data, if the service has the label skep.written-for=machine or one that guards its data. Each is
-// treated as a local volume whose name is its path (docs/internals/decisions/0098).
+// Returns the source paths of the binds that tie a slot to a node. Each is treated as a local volume
+// whose name is its path.
 std::vector<std::string> data_binds(const TaskSpec& task, const Labels& service_labels);
 inline bool names_a_bind(std::string_view volume) {
   return volume.starts_with('/');
@@ -96,21 +107,23 @@ std::string move_warning(const VolumeClaim& claim, const std::string& hostname);
 //
 // core/scheduler/groups.hpp keeps those services on one node. Pure; any thread.
 
-// Whether the service shares its local volumes with other services (label `skep.volumes=share`).
-// Its tasks then stay on the node that has those volumes, as with `skep.volumes=pin`.
+// Whether the service's tasks run with all others that mount the same data. They do unless the spec or
+// the label skep.volumes says otherwise.
 bool shares_volumes(const ServiceSpec& spec);
+// Whether it has the label skep.volumes=share. Its tasks then wait rather than use two copies of a volume.
+bool insists_on_sharing(const ServiceSpec& spec);
 
-// The volumes to which the label `skep.volumes=share` would apply, whether or not the service has
-// it: those that it mounts, that may be local, and whose names contain no template.
+// The volumes that the service would share: those that it mounts, that may be local, and whose names
+// contain no template.
 std::vector<std::string> shareable_volumes(const ServiceSpec& spec);
 
 // The declarations below let a slot's anonymous volumes pass to its next task, as under Compose.
 //
-// A mount without a source, or a VOLUME line of an image, normally gets a volume that is removed
-// with its task. If the service *keeps* such volumes, the node names each after the slot and the
-// path, such as "shop_db.1.anon-var-lib-mysql-1a2b3c4d". From then on it is an ordinary local
-// volume. The managers don't read the image, so the node reports these names in the task's status.
-// Pure; any thread.
+// A mount without a source, or a VOLUME line of an image, gets a volume that the node names after the
+// slot and the path, such as "shop_db.1.anon-var-lib-mysql-1a2b3c4d". The node *observes* it, and reports
+// its name in the task's status once the program has written to it. From then on it is an ordinary local
+// volume. Until then the managers store nothing about it, and the next task gets a new one, with the
+// files of its own image. Pure; any thread.
 //
 // The rules: docs/reference/semantics.md#anonymous-volumes
 
@@ -118,14 +131,19 @@ std::vector<std::string> shareable_volumes(const ServiceSpec& spec);
 // them per task, in addition to the mounts in the task's spec.
 inline constexpr size_t kImageVolumesMax = 16;
 
-// Service label: Whether a replica's anonymous volumes pass to its next task (`keep`), or are
-// removed with each task (`remove`). The default is `remove`, but `skep stack deploy` sets `keep`
-// for most services.
-// Example: skep.anonymous-volumes=keep
+// Service label: Whether a replica's anonymous volumes always pass to its next task (`keep`), or are
+// removed with each task (`remove`). By default they pass on once the program has written to them,
+// except in a job.
+// Example: skep.anonymous-volumes=remove
 inline constexpr std::string_view kAnonymousVolumesLabel = "skep.anonymous-volumes";
 
-// Whether a service with these labels keeps its anonymous volumes.
+// Whether a service with these labels keeps its anonymous volumes from the start.
 bool keeps_anonymous_volumes(const Labels& service_labels);
+// Whether it keeps them once they are written.
+bool observes_anonymous_volumes(const ServiceSpec& spec);
+inline bool may_keep_anonymous_volumes(const ServiceSpec& spec) {
+  return observes_anonymous_volumes(spec) || keeps_anonymous_volumes(spec.labels);
+}
 
 // The name prefix of the anonymous volumes that the slot of `task` keeps between its tasks.
 std::string anonymous_volume_prefix(const Task& task);

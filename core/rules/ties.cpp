@@ -9,6 +9,8 @@
 #include "core/base/text.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/modes.hpp"
+#include "core/rules/mounts.hpp"
+#include "core/templates/template.hpp"
 
 namespace skep::model {
 namespace {
@@ -27,13 +29,28 @@ std::vector<std::string> group_names(const ServiceSpec& spec) {
 std::vector<Tie> ties_of(const ServiceSpec& spec) {
   std::vector<Tie> ties;
   if (is_global(spec.mode)) return ties;
-  if (shares_volumes(spec)) {
+  if (!spec.task.container.mounts.empty() && shares_volumes(spec)) {
     for (const std::string& name : shareable_volumes(spec))
       ties.push_back({Tie::Kind::volume, name});
+    for (const Mount& mount : spec.task.container.mounts) {
+      if (mount.type == MountType::bind && !is_machine_path(mount.source) &&
+          !templates::is_template(mount.source))
+        ties.push_back(
+            {mount.read_only ? Tie::Kind::reading : Tie::Kind::folder, clean_path(mount.source)});
+    }
   }
   for (const std::string& name : group_names(spec)) ties.push_back({Tie::Kind::label, name});
   if (!spec.task.network_of.empty()) ties.push_back(network_tie(spec.task.network_of));
   return ties;
+}
+
+std::vector<std::string> folders_above(const Tie& tie) {
+  constexpr size_t kDepthMax = 8;  // each becomes an entry in the store's index
+  std::vector<std::string> folders;
+  for (size_t end = 0; tie.is_bind() && folders.size() < kDepthMax &&
+                       (end = tie.name.find('/', end + 1)) != tie.name.npos;)
+    folders.push_back(tie.name.substr(0, end));
+  return folders;
 }
 
 Tie network_tie(std::string_view service) {
@@ -44,6 +61,10 @@ std::string describe(const Tie& tie) {
   switch (tie.kind) {
     case Tie::Kind::volume:
       return "share the volume " + tie.name;
+    case Tie::Kind::folder:
+      return "share the path " + tie.name;
+    case Tie::Kind::reading:
+      return "read the path " + tie.name;
     case Tie::Kind::label:
       return "have the label skep.group=" + tie.name;
     case Tie::Kind::network:

@@ -28,16 +28,24 @@ inline constexpr std::string_view kGroupLabel = "skep.group";
 struct Tie {
   enum class Kind : uint8_t {
     volume,   // `name` is a local volume that the services share
+    folder,   // `name` is the clean path of a bind to which the service may write
+    reading,  // the same for a read-only bind, which ties only to a service that writes
     label,    // `name` is a group in their label skep.group
     network,  // `name` is the service whose network namespace they use, in lower case
   };
   Kind kind = Kind::label;
   std::string name;
   auto operator<=>(const Tie&) const = default;
+
+  bool is_bind() const { return kind == Kind::folder || kind == Kind::reading; }
+  bool is_data() const { return kind == Kind::volume || is_bind(); }
 };
 
 // The ties that `spec` asks for. A global service has none, since each of its tasks has its node.
 std::vector<Tie> ties_of(const ServiceSpec& spec);
+
+// The folders above the bind of `tie`, outermost first, without the root. Only the first few count.
+std::vector<std::string> folders_above(const Tie& tie);
 
 // The tie of the services that use the network namespace of `service`. It binds that service too,
 // although its own spec doesn't mention it.

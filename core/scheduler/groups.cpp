@@ -1,4 +1,4 @@
-// Finds a placement group by a search from services to their ties and back, and then its node.
+// Finds the node of a placement group, from its data and then from its tasks.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/scheduler/groups.hpp"
 
@@ -22,86 +22,6 @@ using model::Task;
 using model::Tie;
 using model::VolumeClaim;
 using Claims = std::vector<store::Row<VolumeClaim>>;
-
-// Whether the claim belongs to a slot that one of `services` has now.
-bool is_current_claim(const store::View& view, const VolumeClaim& claim,
-                      const std::set<std::string>& services) {
-  const auto service =
-      services.contains(claim.service) ? view.service_by_name(claim.service) : nullptr;
-  return service && std::ranges::any_of(
-                        view.tasks_of_slot(service->id, claim.slot),
-                        [](const auto& task) { return task->desired != model::TaskState::remove; });
-}
-
-// Collects the members and the ties that can be reached from one spec.
-class GroupSearch {
- public:
-  GroupSearch(const store::View& view, const model::ServiceSpec& first)
-      : view_(view), first_(first) {}
-
-  PlacementGroup run() {
-    add({view_.service_by_name(first_.name), &first_});
-    for (size_t next = 0; next < queue_.size(); ++next) {
-      const model::ServiceSpec& spec = *queue_[next];
-      for (const Tie& tie : model::ties_of(spec)) follow(tie, spec.name);
-      follow(model::network_tie(spec.name), spec.name);
-    }
-    if (group_.ties.empty()) return {};
-    return std::move(group_);
-  }
-
- private:
-  void add(const PlacementGroup::Member& member) {
-    if (group_.members.emplace(member.spec->name, member).second) queue_.push_back(member.spec);
-  }
-
-  // Adds the services that `tie` binds to the member `from`.
-  void follow(const Tie& tie, const std::string& from) {
-    if (!seen_.insert(tie).second) return;
-    auto services = view_.tagged<model::Service>(store::tie_tag(tie));
-    if (tie.kind == Tie::Kind::network) services.push_back(view_.service_by_name(tie.name));
-    // The first service's stored spec doesn't count, because `first_` may be about to replace it.
-    std::erase_if(services, [&](const store::Row<model::Service>& one) {
-      return !one || one->name == first_.name || model::is_global(view_.spec_of(*one)->mode);
-    });
-    std::set<std::string> names = {from};
-    for (const auto& service : services) names.insert(service->name);
-    if (tie.kind == Tie::Kind::network && names.size() == 1) return;
-    if (tie.kind == Tie::Kind::volume && !is_on_one_node(tie.name, names)) return;
-    group_.ties[tie] = std::move(names);
-    for (const auto& service : services) add({service, view_.spec_of(*service).get()});
-  }
-
-  // False for a cluster volume, and for one that a node has found to be on a file server.
-  bool is_on_one_node(const std::string& volume, const std::set<std::string>& users) {
-    if (store::volume_named(view_, volume)) return false;
-    const auto reports = [&](const std::string& user) {
-      return nonlocal_of(user).contains(volume);
-    };
-    return std::ranges::none_of(users, reports) ||
-           std::ranges::any_of(
-               view_.tagged<VolumeClaim>(store::claim_tag(volume)),
-               [&](const auto& one) { return is_current_claim(view_, *one, users); });
-  }
-
-  const std::set<std::string>& nonlocal_of(const std::string& name) {
-    const auto entry = nonlocal_.try_emplace(name);
-    std::set<std::string>& volumes = entry.first->second;
-    if (const auto service = entry.second ? view_.service_by_name(name) : nullptr) {
-      view_.each_task_of_service(service->id, [&](const store::Row<Task>& task) {
-        volumes.insert(task->status.nonlocal_volumes.begin(), task->status.nonlocal_volumes.end());
-      });
-    }
-    return volumes;
-  }
-
-  const store::View& view_;
-  const model::ServiceSpec& first_;
-  PlacementGroup group_;
-  std::vector<const model::ServiceSpec*> queue_;
-  std::set<Tie> seen_;
-  std::map<std::string, std::set<std::string>> nonlocal_;  // by service; a cache
-};
 
 // Adds the node of `row`, unless that is null, to `place`. A second node makes `place` split.
 void add_data(const store::View& view, const data::DataRow& row, std::optional<VolumeNode>& place) {
@@ -141,6 +61,7 @@ class SiteSurvey {
     for (const auto& [name, volume] : site_.volumes) pins.push_back(volume.place);
     pins.insert(pins.end(), pins_.begin(), pins_.end());
     choose_node(pins);
+    site_.gathers = !group_.only_shares_volumes();
     return std::move(site_);
   }
 
@@ -174,19 +95,21 @@ class SiteSurvey {
   // Finds the node of a shared volume, from the first of these sources that exists:
   //  1. the claims of the slots of `users`;
   //  2. their tasks that have a node and haven't ended, since they may have written to the volume;
-  //  3. all other claims on that name, such as those of a service that was removed.
+  //  3. the other data of that name, such as that of a service that was removed.
   void locate(const std::string& volume, const std::set<std::string>& users) {
     Claims claims = view_.tagged<VolumeClaim>(store::claim_tag(volume));
     std::ranges::stable_sort(claims, {}, &VolumeClaim::slot);
     std::optional<VolumeNode> place;
     for (const auto& claim : claims) {
-      if (is_current_claim(view_, *claim, users)) add_data(view_, data::of(view_, *claim), place);
+      if (is_claim_of(view_, *claim, users)) add_data(view_, data::of(view_, *claim), place);
     }
     if (!place) place = locate_by_tasks(volume, users);
     if (!place) {
-      for (const auto& claim : claims) add_data(view_, data::of(view_, *claim), place);
+      for (const data::DataRow& row : data_to_take_over(volume, users, claims))
+        add_data(view_, row, place);
     }
     if (!place) return;
+    if (group_.members.size() == 1) place->service = group_.members.begin()->first;
     // Data that is on the node is better than data whose heir it is.
     data::DataRow best;
     for (const auto& claim : claims) {
@@ -195,6 +118,49 @@ class SiteSurvey {
       if (!best || !best->node || row->node == place->node->id) best = row;
     }
     site_.volumes[volume] = {*place, best};
+  }
+
+  // The data that `users` are to get under this name, while none of their slots has any. Several rows
+  // mean that a person must choose.
+  std::vector<data::DataRow> data_to_take_over(const std::string& volume,
+                                               const std::set<std::string>& users,
+                                               const Claims& claims) const {
+    std::vector<data::DataRow> own, left, in_use, unused;
+    for (const auto& claim : claims) {
+      const data::DataRow row = data::of(view_, *claim);
+      if (!row) continue;
+      if (users.contains(claim->service)) {
+        own.push_back(row);
+      } else if (!row->is_removed()) {
+        (data::is_current(view_, *claim) ? in_use : left).push_back(row);
+      }
+    }
+    if (!own.empty()) return own;
+    std::erase_if(left, [&](const auto& row) { return std::ranges::count(in_use, row) > 0; });
+    for (const data::DataRow& row : data::with_files(view_, volume)) {
+      const auto is_mounted = [&](const auto& one) { return data::is_still_mounted(view_, one); };
+      if (std::ranges::none_of(row->mounts, is_mounted)) unused.push_back(row);
+    }
+    for (const data::DataRow& row : data::named(view_, volume)) {
+      const auto has_slot = [](const store::Row<Task>& task) { return !task->slot.node; };
+      if (row->state == model::Data::State::expected &&
+          std::ranges::any_of(data::tasks_using(view_, *row), has_slot))
+        in_use.push_back(row);
+    }
+    const auto is_ruled_out = [&](const data::DataRow& row) {
+      const store::Row<model::Node> node = data::node_of(view_, *row);
+      return !node || !group_.allows(*node);
+    };
+    // Those who run apart have their own data in each place, so any of those places will do, or a new one.
+    std::erase_if(in_use, is_ruled_out);
+    const auto is_open = [&](const data::DataRow& row) {
+      return takes_tasks(*data::node_of(view_, *row));
+    };
+    std::ranges::stable_partition(in_use, is_open);
+    if (left.empty() && !in_use.empty()) return {in_use.front()};
+    std::vector<data::DataRow>& rows = left.empty() ? unused : left;
+    if (!std::ranges::all_of(rows, is_ruled_out)) std::erase_if(rows, is_ruled_out);
+    return rows;
   }
 
   // False for a project's folder that the task has found unwritten, or hasn't been let at yet.
@@ -284,101 +250,6 @@ int64_t total_reserved(const std::vector<Demand>& demands, int64_t model::Resour
 
 }  // namespace
 
-std::string PlacementGroup::names() const {
-  constexpr size_t kShownMax = 5;
-  std::string text;
-  size_t shown = 0;
-  for (const auto& [name, member] : members) {
-    if (shown++ == kShownMax)
-      return fmt::format("{} and {} more", text, members.size() - kShownMax);
-    model::append_item(text, ", ", name);
-  }
-  return text;
-}
-
-bool PlacementGroup::only_shares_volumes() const {
-  return std::ranges::all_of(ties,
-                             [](const auto& one) { return one.first.kind == Tie::Kind::volume; });
-}
-
-bool PlacementGroup::allows(const model::Node& node) const {
-  return std::ranges::all_of(members, [&](const auto& entry) {
-    const model::TaskSpec& task = entry.second.spec->task;
-    return !task.placement ||
-           (model::satisfies_constraints(node, task) &&
-            model::allows_platform(task.placement->platforms, node.description.platform));
-  });
-}
-
-bool has_ties(const store::View& view, const model::ServiceSpec& spec) {
-  if (model::is_global(spec.mode)) return false;
-  return !model::ties_of(spec).empty() ||
-         !view.tagged<model::Service>(store::tie_tag(model::network_tie(spec.name))).empty();
-}
-
-PlacementGroup group_of(const store::View& view, const model::ServiceSpec& spec) {
-  return has_ties(view, spec) ? GroupSearch(view, spec).run() : PlacementGroup();
-}
-
-std::vector<PlacementGroup> groups_in(const store::View& view, const std::string& stack) {
-  std::vector<PlacementGroup> groups;
-  std::set<std::string> seen;
-  const auto add = [&](const store::Row<model::Service>& service) {
-    if (seen.contains(service->name)) return;
-    PlacementGroup group = group_of(view, *view.spec_of(*service));
-    for (const auto& entry : group.members) seen.insert(entry.first);
-    if (!group.members.empty()) groups.push_back(std::move(group));
-  };
-  if (stack.empty()) {
-    view.each_service(add);
-  } else {
-    for (const auto& service : view.tagged<model::Service>(store::stack_tag(stack))) add(service);
-  }
-  return groups;
-}
-
-Status check_group(const PlacementGroup& group) {
-  if (group.members.size() < 2) return {};
-  struct Need {
-    model::Constraint constraint;
-    std::string service, text;
-  };
-  std::vector<Need> needs;
-  std::map<std::string, Need> required;  // by key: the first constraint with "=="
-  for (const auto& [name, member] : group.members) {
-    store::Totals asked;
-    asked.count(member.spec, 1);
-    if (asked.replicas > kTasksPerNodeMax) {
-      return fail(ErrorKind::invalid,
-                  fmt::format("{} must run on one node, so {} can have at most {} replicas",
-                              group.names(), name, kTasksPerNodeMax));
-    }
-    if (!member.spec->task.placement) continue;
-    for (const std::string& text : member.spec->task.placement->constraints) {
-      SKEP_TRY_ASSIGN(const model::Constraint constraint, model::parse_constraint(text));
-      needs.push_back({constraint, name, text});
-      if (constraint.equal) required.emplace(constraint.key, needs.back());
-    }
-  }
-  for (const Need& need : needs) {
-    const auto found = required.find(need.constraint.key);
-    if (found == required.end() || !model::rules_out(found->second.constraint, need.constraint))
-      continue;
-    const Need& other = found->second;
-    const auto direct = std::ranges::find_if(group.ties, [&](const auto& tie) {
-      return tie.second.contains(other.service) && tie.second.contains(need.service);
-    });
-    return fail(
-        ErrorKind::invalid,
-        fmt::format("{} needs {} and {} needs {}, but they must run on one node, because "
-                    "they {}; remove one of these constraints",
-                    other.service, other.text, need.service, need.text,
-                    direct == group.ties.end() ? "are in the placement group of " + group.names()
-                                               : model::describe(direct->first)));
-  }
-  return {};
-}
-
 std::optional<VolumeNode> GroupSite::pin_of(const store::View& view, const Task& task) const {
   std::optional<VolumeNode> pin;
   const auto add = [&](const VolumeNode& place) {
@@ -403,6 +274,12 @@ std::string GroupSite::why_apart(const store::View& view) const {
   }
   for (const store::Row<Task>& task : tasks) {
     if (!node || task->node == node->id) continue;
+    if (!gathers) {
+      return fmt::format(
+          "{} runs on {}, and sees the files on {} only after `skep service restart`",
+          task->service_name, view.node(task->node)->description.hostname,
+          node->description.hostname);
+    }
     return fmt::format("{} is still on {}, and moves to {} when it can run there",
                        task->service_name, view.node(task->node)->description.hostname,
                        node->description.hostname);

@@ -30,7 +30,7 @@ struct PlacementGroup {
 
   // The members' names for a message, such as "a, b". A long list is shortened.
   std::string names() const;
-  // Whether all ties are shared volumes. Those decide the node, so no member follows another.
+  // Whether all ties are shared volumes or paths. Those decide the node, so no member follows another.
   bool only_shares_volumes() const;
   // Whether the node meets the constraints and platforms of all members.
   bool allows(const model::Node& node) const;
@@ -46,6 +46,10 @@ PlacementGroup group_of(const store::View& view, const model::ServiceSpec& spec)
 // Returns the groups that have a member in `stack`, or all groups if `stack` is empty.
 std::vector<PlacementGroup> groups_in(const store::View& view, const std::string& stack = "");
 
+// Whether the claim belongs to a slot that one of `services` has now.
+bool is_claim_of(const store::View& view, const model::VolumeClaim& claim,
+                 const std::set<std::string>& services);
+
 // Refuses a group that no node could ever run, as when the constraints of two members contradict
 // each other. Errors: invalid.
 Status check_group(const PlacementGroup& group);
@@ -53,7 +57,7 @@ Status check_group(const PlacementGroup& group);
 // Where a group's data and tasks are.
 struct GroupSite {
   struct SharedVolume {
-    VolumeNode place;             // it stands for all members, so its `service` is empty
+    VolumeNode place;             // its `service` is empty if there are several members
     skep::data::DataRow claimed;  // the data on that node that any slot claims; null if none does
   };
   std::map<std::string, SharedVolume> volumes;  // the shared volumes that are on a node, by name
@@ -68,6 +72,7 @@ struct GroupSite {
   // The tasks that should run, except on nodes that are drained or shutting down.
   std::vector<store::Row<model::Task>> tasks;
   store::Row<model::Task> returning;  // a task that waits for its node to reboot, or null
+  bool gathers = false;               // a task on another node is moved, even while it runs
 
   // Returns the node to which the task's own volumes pin it, whether shared or not. It may differ
   // from the group's node, because a task never leaves its data to join its group.

@@ -145,21 +145,25 @@ bool may_run_on(const store::View& view, const Task& task, const PlacementGroup&
 }
 
 // The node of the slot's last task, if the slot should stay there as long as it can; else null. That
-// is so for a port at 127.0.0.1, which people reach by a tunnel to that node, and for an observed
-// folder, which is then spared a new copy.
+// is so for a port at 127.0.0.1, which people reach by a tunnel to that node; for what is observed, as
+// the last task may yet write to it; and for a slot whose data a person may have taken to a new mount.
 store::Row<model::Node> preferred_node(const store::View& view, const Task& task,
                                        const model::TaskSpec& spec) {
   const auto is_loopback = [](const model::PortConfig& port) {
     return port.address.bits >> 24 == 127;
   };
-  if (task.slot.node || (std::ranges::none_of(spec.host_ports, is_loopback) &&
-                         std::ranges::none_of(spec.container.mounts, &model::is_observed)))
-    return nullptr;
+  const bool has_reason = std::ranges::any_of(spec.host_ports, is_loopback) ||
+                          std::ranges::any_of(spec.container.mounts, &model::is_observed);
+  if (task.slot.node || (!has_reason && task.made_for == model::MadeFor())) return nullptr;
   store::Row<Task> last;
   const auto rank = [](const Task& one) { return std::pair(!one.ended(), one.status.applied_at); };
   view.each_task_of_slot(task.service, task.slot, [&](const store::Row<Task>& other) {
     if (other->node && (!last || rank(*last) < rank(*other))) last = other;
   });
+  if (!has_reason &&
+      (!last || (last->status.unwritten_folders.empty() &&
+                 (spec.container.mounts.empty() || data::slot_claims(view, task).empty()))))
+    return nullptr;
   if (!last) {  // a stopped stack has no tasks, but its services know where those were
     const store::Row<model::Service> service = view.service(task.service);
     const bool knows = service && !service->log_nodes.empty() && task.slot.number == 1;
@@ -174,6 +178,11 @@ store::Row<model::Node> preferred_node(const store::View& view, const Task& task
   return node && takes_tasks(*node) && (!failure || failure->causes.exit_code) ? node : nullptr;
 }
 
+bool has_safe_defaults(const store::View& view) {
+  const store::Row<model::Cluster> cluster = view.cluster();
+  return !cluster || cluster->feature_level >= model::FeatureLevel::safe_defaults;
+}
+
 // A slot claims a volume before its node has agreed to mount it. A node trusts the list, so it must not
 // have a guarded volume (TaskSpec::guarded_volumes) that the records don't know as the stack's own.
 void expect_volumes(store::Draft& draft, Task& task, ExpectedVolumes expected,
@@ -186,6 +195,12 @@ void expect_volumes(store::Draft& draft, Task& task, ExpectedVolumes expected,
   task.expected_volumes = std::move(expected.names);
   task.awaits_expected_volumes = expected.are_awaited;
   task.data = data::place(draft, task, now);
+  if (!has_safe_defaults(draft)) return;
+  task.observes_volumes = model::observes_anonymous_volumes(*spec);
+  task.expected_shares = model::data_binds(spec->task, spec->labels);
+  std::erase_if(task.expected_shares, [&](const std::string& path) {
+    return !data::is_known_as_share(draft, model::data_name(path));
+  });
 }
 
 // See Task::volume_driver. `spec` is the service's current one.
@@ -541,7 +556,8 @@ class SpecPass {
     task.generic_resources = *load.generic_share(demand_.reserved);
     task.volumes = demand_.volumes.volumes;
     task.volume_driver = volume_driver_;
-    if (model::volume_policy(*current_) != model::VolumePolicy::move)
+    if (!demand_.spec->task.container.mounts.empty() &&
+        model::volume_policy(*current_) != model::VolumePolicy::move)
       expected.add_awaited_by_others(draft_, task);
     budget_.charge(expected.names.size() / kNamesPerWrite * store::kReadsPerWrite);
     expect_volumes(draft_, task, std::move(expected), now_);

@@ -113,6 +113,12 @@ Result<std::vector<model::TaskId>> tasks_to_move(const store::View& view,
   std::vector<model::TaskId> moves = play_moves(view, demand, sites);
   for (const model::TaskId id : moves) {
     const store::Row<model::Task> task = view.task(id);
+    if (!task->status.anonymous_volumes.empty()) {
+      return fail(ErrorKind::precondition,
+                  "service " + service.name + " is uneven, but its tasks stay with their data in " +
+                      task->status.anonymous_volumes.front() +
+                      "; if that may be lost, add the label skep.anonymous-volumes=remove");
+    }
     for (const model::Mount& mount : spec->task.container.mounts) {
       if (!may_have_data_there(*task, mount)) continue;
       return fail(ErrorKind::precondition,

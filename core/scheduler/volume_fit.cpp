@@ -325,13 +325,16 @@ Result<VolumeFit> VolumeChooser::fit(const Task& task) {
   const store::Row<model::ServiceSpec> spec = draft_.spec_of(task);
   const std::vector<model::Mount>& mounts = spec->task.container.mounts;
   VolumeFit fit;
-  if (mounts.empty() && !model::keeps_anonymous_volumes(spec->labels)) return fit;
+  if (mounts.empty() && !task.slot.node && !model::keeps_anonymous_volumes(spec->labels) &&
+      data::slot_claims(draft_, task).empty())
+    return fit;
   fit.only = task.slot.node;
   SKEP_TRY(heed_operations(draft_, task, fit));
   SKEP_TRY(heed_upgrade(draft_, task, fit));
-  if (model::keeps_anonymous_volumes(spec->labels))
+  if (model::may_keep_anonymous_volumes(*spec))
     SKEP_TRY(check_anonymous_owners(draft_, task, spec->owner));
   bar_nodes_with_copies(draft_, task, fit);
+  bar_nodes_of_siblings(task, fit);
   for (uint32_t index = 0; index < mounts.size(); ++index) {
     const model::Mount& mount = mounts[index];
     if (!mount.is_volume() || mount.source.empty()) continue;
@@ -348,6 +351,27 @@ Result<VolumeFit> VolumeChooser::fit(const Task& task) {
   }
   SKEP_TRY(heed_restores(draft_, task, fit));
   return fit;
+}
+
+// Where a node has room for one replica, a new one must not take the place and the data of one that is away.
+void VolumeChooser::bar_nodes_of_siblings(const Task& task, VolumeFit& fit) {
+  const store::Row<model::ServiceSpec> spec = draft_.spec_of(*draft_.service(task.service));
+  if (task.slot.node || spec->settings.volume_policy || !model::runs_apart(*spec) ||
+      !model::has_one_replica_per_node(*spec) || !data::slot_claims(draft_, task).empty())
+    return;
+  for (const std::string& name : model::slot_volumes(task, *draft_.spec_of(task))) {
+    const auto [entry, is_new] = taken_.try_emplace(name);
+    for (const data::ClaimRow& claim :
+         is_new ? draft_.tagged<model::VolumeClaim>(store::claim_tag(name))
+                : std::vector<data::ClaimRow>()) {
+      const data::DataRow row = data::of(draft_, *claim);
+      if (claim->service == task.service_name && !row->is_removed())
+        entry->second.insert(row->node);
+    }
+    fit.barred.insert(entry->second.begin(), entry->second.end());
+    if (!entry->second.empty() && fit.advice.empty())
+      fit.advice = "; a node that has another replica's " + name + " is kept for that one";
+  }
 }
 
 Result<store::Row<ClusterVolume>> VolumeChooser::volume_of(const Task& task,

@@ -45,6 +45,7 @@ class VolumeChooser {
   Result<VolumeFit> fit(const model::Task& task);
 
  private:
+  void bar_nodes_of_siblings(const model::Task& task, VolumeFit& fit);
   // The cluster volume that the mount refers to; null if it is not a cluster volume.
   Result<store::Row<model::ClusterVolume>> volume_of(const model::Task& task,
                                                      const model::Mount& mount,
@@ -53,6 +54,7 @@ class VolumeChooser {
   store::Draft& draft_;
   model::WallTime now_;
   std::map<std::string, std::optional<model::ClusterDriver>> drivers_;  // by name; a cache
+  std::map<std::string, std::set<model::NodeId>> taken_;  // by volume, for one service; a cache
 };
 
 // Whether the task's node no longer meets the constraints of the service's current spec. Such a

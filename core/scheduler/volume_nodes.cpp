@@ -78,17 +78,31 @@ data::DataRow data_of_partner(const store::View& view, const model::Task& task,
   return nullptr;
 }
 
+// The only data of a bind's path, for a service that shares it and has never had its own; or null. A volume's
+// is found by its placement group.
+data::DataRow only_folder(const store::View& view, const model::Task& task, const std::string& path,
+                          size_t& reads) {
+  const store::Row<model::Service> service = view.service(task.service);
+  const std::string name = model::data_name(path);
+  if (!model::names_a_bind(path) || !service || !model::shares_volumes(*view.spec_of(*service)))
+    return nullptr;
+  const std::vector<data::DataRow> rows = data::with_files(view, name);
+  reads += rows.size();
+  return rows.size() == 1 && !data::is_known_as_share(view, name) ? rows.front() : nullptr;
+}
+
 data::DataRow inherited_data(const store::View& view, const model::Task& task,
                              const std::string& volume, size_t& reads) {
   if (data::DataRow shared = data_of_partner(view, task, volume, reads)) return shared;
   const data::ClaimRow claim = data::nearest_claim(view, task, volume, reads);
-  if (claim && data::is_current(view, *claim)) return nullptr;
-  data::DataRow row = claim ? data::of(view, *claim) : nullptr;
-  if (!claim && task.slot.number <= 1) row = data::only_filled(view, volume);
+  data::DataRow row = claim && !data::is_current(view, *claim) ? data::of(view, *claim) : nullptr;
+  if (!claim && task.slot.number <= 1) row = data::only_prepared(view, model::data_name(volume));
+  if (!claim && row &&
+      std::ranges::count(data::claims_on(view, row->id), task.service_name,
+                         &model::VolumeClaim::service) > 0)
+    row = nullptr;  // it was filled for another replica
+  if (!row) row = only_folder(view, task, volume, reads);
   if (!row || store::volume_named(view, volume)) return nullptr;
-  if (!claim && std::ranges::count(data::claims_on(view, row->id), task.service_name,
-                                   &model::VolumeClaim::service) > 0)
-    return nullptr;  // it was filled for another replica
   const store::Row<model::Node> node = data::node_of(view, *row);
   return !has_left(node) && model::satisfies_constraints(*node, view.spec_of(task)->task) ? row
                                                                                           : nullptr;

@@ -57,7 +57,10 @@ void Totals::count(const model::ServiceSpec* spec, int by) {
   } else {
     global_services += times;
   }
-  ties += (replicas - before) * model::ties_of(*spec).size();
+  // Most read-only binds tie nothing.
+  ties += (replicas - before) * std::ranges::count_if(model::ties_of(*spec), [](const auto& tie) {
+            return tie.kind != model::Tie::Kind::reading;
+          });
 }
 
 void Totals::count(const model::Network* network, int by) {

@@ -3,6 +3,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/store/tags.hpp"
 
+#include <set>
+
 #include "core/base/text.hpp"
 #include "core/rules/constraint.hpp"
 #include "core/rules/features.hpp"
@@ -40,6 +42,10 @@ std::string fixed_address_tag(const std::string& network, const std::string& add
 
 std::string tie_tag(const model::Tie& tie) {
   return "tie " + model::describe(tie);
+}
+
+std::string inner_tie_tag(const model::Tie& tie) {
+  return "inner " + tie_tag(tie);
 }
 
 std::string claim_tag(const std::string& volume) {
@@ -119,7 +125,13 @@ Tags tags_of(const View& view, const model::Service& service) {
   }
   const std::string stack = model::stack_name(spec->labels);
   if (!stack.empty()) tags.push_back(stack_tag(stack));
-  for (const model::Tie& tie : model::ties_of(*spec)) tags.push_back(tie_tag(tie));
+  std::set<std::string> ties;
+  for (const model::Tie& tie : model::ties_of(*spec)) {
+    ties.insert(tie_tag(tie));
+    for (const std::string& folder : model::folders_above(tie))
+      ties.insert(inner_tie_tag({tie.kind, folder}));
+  }
+  tags.insert(tags.end(), ties.begin(), ties.end());
   if (!spec->task.placement) return tags;
   for (const std::string& text : spec->task.placement->constraints) {
     const Result<model::Constraint> constraint = model::parse_constraint(text);

@@ -110,6 +110,19 @@ void SlotUpdate::change(TaskRow& task, const auto& edit) {
   task = draft_.task(task->id);
 }
 
+// The spec doesn't show an image's volumes. The next task would get those of the present one, which may be
+// written, or have the files of another image.
+bool SlotUpdate::starts_first() const {
+  const auto has_files = [&](const TaskRow& task) {
+    return !task->ended() && pass_.match.outdated(*task) &&
+           (!task->status.anonymous_volumes.empty() ||
+            (task->status.has_image_files &&
+             draft_.spec_of(*task)->task.container.image != pass_.spec->task.container.image));
+  };
+  return pass_.config.order == UpdateOrder::start_first &&
+         (model::allows_overlap(*pass_.spec) || std::ranges::none_of(all_, has_files));
+}
+
 // Moves the task to the current spec version, if that doesn't require replacing it.
 void SlotUpdate::update_in_place(TaskRow& task) {
   const Match::Verdict verdict = pass_.match.judge(*task);
@@ -177,7 +190,7 @@ Swap SlotUpdate::judge_swap(const Task& old, const Task& next, bool may_go_down)
   if (next.status.state >= TaskState::ready) {
     if (!starts_after(next, old)) return Swap::keep;
     // An earlier stop-first update made the new task wait. adopt() is about to replace it.
-    if (pass_.is_adopting() && pass_.config.order == UpdateOrder::start_first) return Swap::keep;
+    if (pass_.is_adopting() && starts_first()) return Swap::keep;
     // The new task must wait for the old one to stop. If the old task's node is down, it wouldn't
     // get the order to stop, and both tasks could end up running. So don't swap yet.
     if (draft_.node(old.node)->is_down()) return Swap::keep;
@@ -233,7 +246,7 @@ void SlotUpdate::keep_one() {
 // update to stop-first: the retry can then use the resources that the old task held.
 void SlotUpdate::hold_back() {
   const bool by_itself = next_->desired == TaskState::ready && !next_->start_after;
-  if (pass_.config.order != UpdateOrder::stop_first || !by_itself) return;
+  if (starts_first() || !by_itself) return;
   if (!serves(*old_.front())) return;
   change(next_, [&](Task& next) { next.start_after = old_.front()->id; });
 }
@@ -386,8 +399,7 @@ void SlotUpdate::adopt() {
   }
   // The new task was created to start only after an old task has stopped, but the update order is
   // now start-first. Dismiss the new task, so that the slot gets one that doesn't wait.
-  if (pass_.config.order == UpdateOrder::start_first &&
-      std::ranges::count(old_, next_->start_after, &Task::id) > 0)
+  if (starts_first() && std::ranges::count(old_, next_->start_after, &Task::id) > 0)
     return dismiss(*next_);
   Task next = *next_;
   next.spec_version = pass_.service->spec_version;
@@ -411,7 +423,7 @@ void SlotUpdate::begin() {
     if (!task || never_started || orchestrator::presumed_stopped(draft_, *task)) continue;
     if (!runs || task->wanted()) runs = task;
   }
-  const bool start_first = pass_.config.order == UpdateOrder::start_first;
+  const bool start_first = starts_first();
   if (runs && !(runs->wanted() && start_first)) orchestrator::wait_for(&next, *runs, pass_.now);
   // The scheduler leaves an old task out of its node's load if the task is flagged as about to be
   // replaced (`stops_for.successor`). With start-first, the old and the new task run at the same

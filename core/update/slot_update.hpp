@@ -101,6 +101,7 @@ class SlotUpdate {
 
   // Stores a copy of `task` that `edit` has changed, and points `task` at it.
   void change(TaskRow& task, const auto& edit);
+  bool starts_first() const;
   void update_in_place(TaskRow& task);
   void add(const TaskRow& task);
   void keep_one();

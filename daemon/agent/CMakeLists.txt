@@ -15,6 +15,7 @@ skep_library(skep_agent
     containers/former_logs.cpp containers/stdio_streams.cpp
     copies/capture.cpp copies/node_copies.cpp copies/snapshots.cpp
     images/image_config.cpp images/node_images.cpp images/task_images.cpp
+    lifecycle/anonymous_volumes.cpp
     lifecycle/container_controller.cpp lifecycle/dead_mounts.cpp lifecycle/files_step.cpp lifecycle/health_step.cpp
     lifecycle/folder_steps.cpp lifecycle/image_step.cpp lifecycle/mounts_step.cpp lifecycle/network_step.cpp
     lifecycle/node_access.cpp lifecycle/node_containers.cpp lifecycle/runtime_step.cpp lifecycle/secrets_step.cpp

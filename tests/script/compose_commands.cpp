@@ -29,7 +29,6 @@ class ComposeScript {
       return model::replace_all(model::join({words.begin() + word, words.end()}, " "), "\\n", "\n");
     };
     if (words[0] == "file") return disk_.files["/app/" + words.at(1)] = from(2), "";
-    if (words[0] == "was_for_one_machine") return for_one_machine_.insert("app_" + words.at(1)), "";
     if (words[0] == "untried") return untried_.empty() ? "" : model::join(untried_, " ") + "\n";
     std::erase_if(untried_,
                   [&](const std::string& key) { return command.starts_with("web " + key + ":"); });
@@ -60,8 +59,7 @@ class ComposeScript {
     SKEP_TRY_ASSIGN(const compose::Project plainest, load("services: {web: {image: a}}"));
     SKEP_TRY_ASSIGN(const compose::Translation plain, compose::translate(plainest, disk_));
     SKEP_TRY_ASSIGN(const compose::Project project, load(file));
-    SKEP_TRY_ASSIGN(const compose::Translation result,
-                    compose::translate(project, disk_, for_one_machine_));
+    SKEP_TRY_ASSIGN(const compose::Translation result, compose::translate(project, disk_));
     std::string text;
     for (const std::string& note : result.notes) text += "note: " + note + "\n";
     for (const std::string& detail : result.details) {
@@ -94,7 +92,6 @@ class ComposeScript {
   }
 
   MemoryDisk disk_;
-  std::set<std::string> for_one_machine_;
   std::vector<std::string> untried_ = compose::keys_of("service");
 };
 

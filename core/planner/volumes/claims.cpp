@@ -93,7 +93,11 @@ void follow_last_look(store::Draft& draft, const Change<Task>& change) {
     const store::Row<VolumeClaim> claim = draft.get(model::claim_id(task, volume));
     if (claim && data::place_of(draft, *claim).node == task.node) data::release(draft, claim->id);
   }
-  for (const std::string& volume : change.before->status.unwritten_folders) {
+  std::vector<std::string> watched = change.before->status.unwritten_folders;
+  std::ranges::copy_if(task.status.anonymous_volumes, std::back_inserter(watched), [&](auto& name) {
+    return std::ranges::count(change.before->status.anonymous_volumes, name) == 0;
+  });
+  for (const std::string& volume : watched) {
     if (!task.slot.node && !model::is_unwritten(task.status, volume) &&
         !draft.get(model::claim_id(task, volume)) && draft.spec_of(task))
       update_claim(draft, volume, {change.after});
@@ -178,11 +182,12 @@ class VolumeClaims final : public Module {
     if (!spec) return;
     if (change.before && change.after && (task.ended() || !task.wanted()) &&
         !change.before->ended() &&
-        task.status.unwritten_folders != change.before->status.unwritten_folders)
+        (task.status.unwritten_folders != change.before->status.unwritten_folders ||
+         task.status.anonymous_volumes != change.before->status.anonymous_volumes))
       last_looks_.push_back(change);
     size_t volumes = std::ranges::count_if(spec->task.container.mounts, &model::may_be_local) +
                      model::data_binds(spec->task, spec->labels).size();
-    if (model::keeps_anonymous_volumes(spec->labels))
+    if (model::may_keep_anonymous_volumes(*spec))
       volumes += task.status.anonymous_volumes.size() + data::slot_claims(view, task).size();
     if (volumes > kUrgentVolumesMax) {
       budgeted_.insert({task.service, task.slot});

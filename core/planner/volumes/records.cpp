@@ -53,9 +53,11 @@ class VolumeRecords final : public Module {
     const size_t mounts = mounts_of(view, *change.after);
     const model::TaskId id = change.after->id;
     // A task that gets its slot back when its lost node returns counts as starting, because a
-    // restore may have removed its rows meanwhile.
-    const bool had_started = change.before && data::has_used_volumes(*change.before) &&
-                             (change.before->wanted() || !change.after->wanted());
+    // restore may have removed its rows meanwhile. So does one that first writes to an anonymous volume.
+    const bool had_started =
+        change.before && data::has_used_volumes(*change.before) &&
+        (change.before->wanted() || !change.after->wanted()) &&
+        change.before->status.anonymous_volumes == change.after->status.anonymous_volumes;
     if (mounts > kUrgentMountsMax) {
       budgeted_.insert(id);
       if (!had_started) starting_.insert(id);

@@ -69,7 +69,14 @@ std::vector<model::Mount> all_mounts(const ContainerConfig& config,
   for (model::Mount& mount : mounts) {
     if (mount.type != model::MountType::volume || !mount.source.empty()) continue;
     if (!model::files_image_of(mount).empty()) continue;  // the next task gets a fresh copy
-    mount.source = model::anonymous_volume_name(config.anonymous_volume_prefix, mount.target);
+    const std::string name =
+        model::anonymous_volume_name(config.anonymous_volume_prefix, mount.target);
+    model::Mount named = mount;
+    named.source = name;
+    if (config.observes_volumes && std::ranges::count(config.expected_volumes, name) == 0 &&
+        (model::is_machine_path(mount.target) || !model::may_be_local(named)))
+      continue;
+    mount.source = name;
     // If the mount names no volume driver, use the local one. Without a driver name, the node would
     // first ask each of its drivers whether it has this volume.
     if (!mount.volume) mount.volume.emplace();

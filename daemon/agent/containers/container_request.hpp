@@ -31,12 +31,14 @@ struct ContainerConfig {
   std::string network_of{};
   // If set, anonymous volumes get names with this prefix, and outlive the container.
   std::string anonymous_volume_prefix{};
+  bool observes_volumes = false;                // those outlive it only once they are written
   std::string stack{};                          // of a task's service
   model::NodeId task_node{};                    // empty for a standalone container
   std::vector<std::string> expected_volumes{};  // local volumes that this node should have
   bool awaits_expected_volumes = false;         // wait while one of them is missing
   std::vector<model::DataUse> data{};           // see Task::data
   std::string volume_driver{};                  // see Task::volume_driver
+  std::vector<std::string> expected_shares{};   // see Task::expected_shares
   // The task restarts its replica where that has run before, so it changes no uploaded files.
   bool keeps_folders = false;
   health::StartTime start_time = health::StartTime::limited;

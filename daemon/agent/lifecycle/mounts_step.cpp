@@ -14,6 +14,7 @@
 #include "core/model/stack.hpp"
 #include "core/rules/docker_paths.hpp"
 #include "core/rules/mounts.hpp"
+#include "daemon/agent/lifecycle/anonymous_volumes.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
 #include "daemon/base/log.hpp"
 
@@ -51,6 +52,7 @@ class MountsStep final : public ContainerStep {
   asio::awaitable<Status> prepare() override {
     unmounted_ = false;
     SKEP_CO_TRY(co_await check_binds());
+    SKEP_CO_TRY(co_await renew_unwritten_volumes());
     std::vector<model::Mount> own = wanted();
     SKEP_CO_TRY(co_await make_room_for_socket(&own));
     std::vector<model::Mount> all =
@@ -93,6 +95,34 @@ class MountsStep final : public ContainerStep {
   }
 
  private:
+  // What the last task hasn't written to is made anew, so that it gets the files of this task's image.
+  asio::awaitable<Status> renew_unwritten_volumes() {
+    if (!container_.config.observes_volumes) co_return Status();
+    SKEP_CO_TRY(co_await discard_unwritten_volumes(container_));
+    const NodeVolumes& volumes = container_.node.volumes;
+    for (const std::string& name : slot_volumes_of(container_.config, container_.stored)) {
+      if (!volumes.find(name) && !is_expected(name) &&
+          !container_.node.volumes.driver_set().inventory_incomplete())
+        container_.new_volumes.insert(name);
+    }
+    co_return Status();
+  }
+
+  // Without its file server, the task would write to the node's own disk.
+  asio::awaitable<Status> check_share_is_mounted(model::Mount mount) {
+    if (std::ranges::count(container_.config.expected_shares, mount.source) == 0)
+      co_return Status();
+    SKEP_CO_TRY_ASSIGN(const PathKind kind,
+                       co_await container_.node.paths.kind_of(mount.source, PathQuestion::sharing));
+    const bool would_be_made =
+        kind == PathKind::missing && mount.bind && mount.bind->create_mountpoint;
+    if (kind != PathKind::empty_folder && !would_be_made) co_return Status();
+    co_return fail(ErrorKind::unavailable,
+                   fmt::format("waiting for {}, which has been a share, but is an empty folder on "
+                               "{}; mount the share, or put a file there to use that folder",
+                               mount.source, container_.node.options.hostname));
+  }
+
   bool is_expected(const std::string& volume) const {
     return std::ranges::count(container_.config.expected_volumes, volume) > 0;
   }
@@ -183,6 +213,7 @@ class MountsStep final : public ContainerStep {
   asio::awaitable<Status> release_volumes() {
     NodeVolumes& volumes = container_.node.volumes;
     SKEP_CO_TRY(co_await volumes.release(container_.config.id));
+    SKEP_CO_TRY(co_await discard_unwritten_volumes(container_));
     for (const std::string& name : container_.config.own_volumes) {
       const Status gone = co_await volumes.erase(name);
       if (gone || gone.error().kind == ErrorKind::not_found) continue;
@@ -238,6 +269,7 @@ class MountsStep final : public ContainerStep {
     const std::vector<model::Mount> all = wanted();
     for (const model::Mount& mount : all) {
       if (mount.type != model::MountType::bind) continue;
+      SKEP_CO_TRY(co_await check_share_is_mounted(mount));
       Result<PathKind> there = co_await container_.node.paths.kind_of(mount.source);
       if (there && *there == PathKind::disconnected)
         there = fail(ErrorKind::unavailable, "its FUSE server has died: mount it again");

@@ -14,6 +14,7 @@
 #include <boost/asio/experimental/awaitable_operators.hpp>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <variant>
 #include <vector>
@@ -62,6 +63,8 @@ struct StepContext {
   // The mounts that the steps have collected for the runtime. Cleared before each attempt to
   // prepare.
   std::vector<drivers::ContainerMount> mounts{};
+  std::set<std::string>
+      new_volumes{};  // the observed ones that it has made, until they are stamped
   std::optional<bool> binds_files_only{};  // as in TaskStatus, once the binds were checked
   std::string probe_error{};               // why the last probe had no result; usually empty
   std::string refused_edits{};             // the project folders that lack their upload, and why

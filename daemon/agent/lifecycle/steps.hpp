@@ -15,6 +15,7 @@ namespace skep::agent {
 using MakeStep = std::unique_ptr<ContainerStep>(StepContext& container);
 MakeStep files_step, network_step, image_step, mounts_step, secrets_step, health_step, runtime_step;
 MakeStep fill_step, owner_step;  // both in folder_steps.cpp
+MakeStep stamp_step;             // in anonymous_volumes.cpp
 
 inline constexpr MakeStep* kContainerSteps[] = {
     files_step,    // /etc/hosts, /etc/hostname, /etc/resolv.conf; the log folder
@@ -25,6 +26,7 @@ inline constexpr MakeStep* kContainerSteps[] = {
     secrets_step,  // its secrets and configs, in memory
     health_step,   // decides whether it has a check
     runtime_step,  // creates the container
+    stamp_step,    // notes what the image has put into new anonymous volumes
     owner_step,    // gives the files of those folders to its user
 };
 

@@ -140,8 +140,11 @@ TaskContainer task_container(const AssignedTask& assigned, const AgentOptions& o
   TaskContainer made{
       {container_id_of(task.id), model::task_name(task), SandboxId{task.id.bits}, *assigned.spec},
       model::validate_image_reference("image", assigned.spec->container.image)};
-  if (model::keeps_anonymous_volumes(assigned.service_labels))
+  const bool keeps_all = model::keeps_anonymous_volumes(assigned.service_labels);
+  if (keeps_all || task.observes_volumes)
     made.config.anonymous_volume_prefix = model::anonymous_volume_prefix(task);
+  made.config.observes_volumes = task.observes_volumes && !keeps_all;
+  made.config.expected_shares = task.expected_shares;
   made.config.stack = model::stack_name(assigned.service_labels);
   // Compose never stops a container for its health, so files for one machine rarely have a start
   // period that covers an installation or a migration.

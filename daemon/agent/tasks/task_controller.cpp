@@ -72,17 +72,6 @@ std::vector<model::Mount> mounts_of(const ContainerController& container) {
                     parse_image_config(container.stored().image_config));
 }
 
-std::vector<std::string> kept_anonymous_volumes(const ContainerController& container) {
-  const std::string& prefix = container.config().anonymous_volume_prefix;
-  if (prefix.empty()) return {};
-  std::vector<std::string> names;
-  for (const model::Mount& mount : mounts_of(container)) {
-    if (model::may_be_local(mount) && mount.source.starts_with(prefix))
-      names.push_back(mount.source);
-  }
-  return names;
-}
-
 // Fails with `busy` while an old task that `task` replaces still runs and writes to the same mount.
 // An old database, for example, may still be saving its data. The node must check this itself,
 // because the managers don't wait for the old task in three cases: it was rejected, its node was
@@ -323,7 +312,7 @@ asio::awaitable<void> TaskController::prepare_step() {
   status.binds_files_only = container_.binds_files_only().value_or(status.binds_files_only);
   status.nonlocal_volumes = nonlocal_volumes(container_.config().spec.container, node_.volumes);
   std::ranges::copy(shared, std::back_inserter(status.nonlocal_volumes));
-  if (was_prepared()) status.anonymous_volumes = kept_anonymous_volumes(container_);
+  if (was_prepared()) co_await look_at_anonymous_volumes();
   status.health_checked = stored_.container.health.has_value();
   if (!container_.refused_edits().empty())
     status.conditions.set({ConditionKind::edit_refused, container_.refused_edits()});
@@ -382,7 +371,9 @@ bool TaskController::has_lost_a_volume() const {
 
 bool TaskController::must_yield_to_predecessor() const {
   if (stored_.assigned.task.desired != TaskState::ready) return false;
+  const auto old = tasks_.find(stored_.assigned.task.start_after);
   return is_sidecar() || model::has_fixed_address(*stored_.assigned.spec) ||
+         (old != tasks_.end() && old->second->stored_.status.has_image_files) ||
          std::ranges::any_of(
              container_.config().spec.container.mounts, [this](const model::Mount& mount) {
                return node_.volumes.may_be_exclusive(mount) ||

@@ -103,7 +103,7 @@ class TaskController final : private ContainerOwner {
   bool has_lost_a_volume() const;
   // Whether this task must postpone its setup because the task that it replaces may still need the
   // same resource: a fixed IP address, a volume that may be limited to one node at a time, or a
-  // folder that this task may edit. True
+  // folder that this task may edit or make anew. True
   // only while the desired state is READY. Such a task reports READY as soon as it has its image,
   // and does the rest of its setup when told to run. So does a sidecar, whose owner may be replaced
   // meanwhile.
@@ -122,10 +122,12 @@ class TaskController final : private ContainerOwner {
   asio::awaitable<Status> await_attendance();
 
   // folders.cpp defines the following.
-  // Whether the task has an observed folder that isn't known to be written.
+  // Whether the task has an observed folder or anonymous volume that isn't known to be written.
   bool observes_folders() const;
-  // Brings TaskStatus::unwritten_folders up to date, without a report. Returns whether it has changed.
+  // Brings what the status says of those up to date, without a report. Returns whether that has changed.
   asio::awaitable<bool> look_at_folders();
+  // Adds the anonymous volumes that are kept by now to the status. Returns the others.
+  asio::awaitable<std::vector<std::string>> look_at_anonymous_volumes();
 
   // listening.cpp defines the following.
   // Waits until the task listens on its published ports. Returns a warning if it listens on none of
@@ -191,6 +193,7 @@ class TaskController final : private ContainerOwner {
   base::MonoTime next_probe_report_;
   base::MonoTime next_look_;  // at its folders
   std::set<std::string> written_folders_;
+  bool has_unwritten_volumes_ = true;                 // until a look finds none
   std::map<std::string, std::string> folder_stamps_;  // by volume; from the last look
 };
 

@@ -35,6 +35,7 @@ namespace {
 
 constexpr int kNoFolder = 255;  // above every errno
 constexpr int kShared = 254;
+constexpr int kEmptyFolder = 253;
 
 // The statfs types of file systems that several machines may mount. FUSE covers GlusterFS and
 // object stores. The bare numbers are GFS2, Lustre, GPFS and BeeGFS.
@@ -42,6 +43,15 @@ constexpr uint32_t kSharedFileSystems[] = {NFS_SUPER_MAGIC,  CIFS_SUPER_MAGIC, S
                                            CEPH_SUPER_MAGIC, FUSE_SUPER_MAGIC, OCFS2_SUPER_MAGIC,
                                            V9FS_MAGIC,       0x01161970,       0x0bd00bd0,
                                            0x47504653,       0x19830326};
+
+// Makes only raw system calls, as probe_and_exit() must.
+bool is_empty_folder(const char* path) {
+  constexpr long kDotEntriesBytes = 48;  // "." and ".."
+  alignas(8) char entries[1024];
+  const long folder = syscall(SYS_openat, AT_FDCWD, path, O_RDONLY | O_DIRECTORY);
+  const long bytes = folder < 0 ? -1 : syscall(SYS_getdents64, folder, entries, sizeof entries);
+  return bytes >= 0 && bytes <= kDotEntriesBytes;
+}
 
 // Runs in the child. It was forked from a multithreaded process, so locks may be held forever. Only
 // raw system calls are safe, without libc or sanitizer wrappers. Closes all descriptors so that it
@@ -63,7 +73,9 @@ constexpr uint32_t kSharedFileSystems[] = {NFS_SUPER_MAGIC,  CIFS_SUPER_MAGIC, S
   struct statx about {};
   // FORCE_SYNC bypasses the kernel's cache, which would hide that the file server has died.
   const long missed = syscall(SYS_statx, AT_FDCWD, path, AT_STATX_FORCE_SYNC, STATX_TYPE, &about);
-  const int found = S_ISDIR(about.stx_mode) ? 0 : kNoFolder;
+  int found = S_ISDIR(about.stx_mode) ? 0 : kNoFolder;
+  if (missed == 0 && question == PathQuestion::sharing && !S_ISREG(about.stx_mode))
+    found = found != 0 ? kShared : is_empty_folder(path) ? kEmptyFolder : 0;
   for (;;) syscall(SYS_exit_group, missed == 0 ? found : errno);
 }
 
@@ -93,6 +105,8 @@ Result<PathKind> answer_of(int number) {
       return PathKind::other;
     case kShared:
       return PathKind::shared;
+    case kEmptyFolder:
+      return PathKind::empty_folder;
     case ENOENT:
     case ENOTDIR:
       return PathKind::missing;

@@ -26,9 +26,10 @@
 namespace skep::agent {
 
 // `other` is a file, a socket or a device. `disconnected` is in a FUSE mount whose server has died.
-// `shared` is anything on a file system that several machines may mount.
-enum class PathKind { missing, folder, other, disconnected, shared };
-// `sharing` also checks for PathKind::shared, which costs a second request to the file server.
+// `shared` has no data of this node's: it is a socket, a device, or on a file system that several
+// machines may mount.
+enum class PathKind { missing, folder, other, disconnected, shared, empty_folder };
+// `sharing` also checks for the last two, which costs a second request to the file server.
 // `flush` first writes the cached data of the path's file system to its storage.
 enum class PathQuestion { kind, sharing, flush };
 

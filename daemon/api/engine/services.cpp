@@ -21,6 +21,7 @@
 #include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/handler/lookup.hpp"
 #include "daemon/api/handler/service_specs.hpp"
+#include "daemon/api/handler/volume_checks.hpp"
 #include "daemon/base/random_ids.hpp"
 #include "sdk/os/json.hpp"
 
@@ -43,20 +44,41 @@ std::string with_warnings(std::string answer, const std::vector<std::string>& wa
   return json_text(json);
 }
 
-// Applies `spec` in a dry run, and lets each feature refuse the result. `id` is unset for a new service.
-asio::awaitable<Status> vet_spec(Context& context, const Request& request, model::ServiceId id,
-                                 const model::ServiceSpec& spec) {
-  if (!needs_vetting(spec)) co_return Status();
-  SKEP_CO_TRY(co_await context.control.fresh());
-  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
-  store::Draft draft(*store);
-  if (base::RandomIds ids; !id) {
-    SKEP_CO_TRY(requests::create_service(draft, spec, ids));
-  } else {
-    const store::Row<model::Service> service = store->service(id);
-    SKEP_CO_TRY(requests::update_service(draft, id, service ? service->meta.version : 0, spec));
+// Applies `spec` in a dry run, lets its data and each feature refuse the result, and tells the leader of the
+// volumes that it has found. `before` is null for a new service.
+asio::awaitable<Status> vet_spec(Context& context, const Request& request,
+                                 const model::ServiceSpec* before, const model::ServiceSpec& spec,
+                                 std::vector<std::string>& warnings) {
+  const bool adds_mounts = !data::added_names(before, spec).empty();
+  if (needs_vetting(spec) || adds_mounts) SKEP_CO_TRY(co_await context.control.fresh());
+  SKEP_CO_TRY_ASSIGN(const store::View* whole, need_whole_store(context));
+  SKEP_CO_TRY_ASSIGN(const data::Sightings seen,
+                     co_await search_nodes(context, data::names_to_seek(*whole, before, spec)));
+  base::RandomIds ids;
+  const auto apply = [&](store::Draft& draft) -> Result<model::ServiceId> {
+    if (!before) return requests::create_service(draft, spec, ids);
+    const store::Row<model::Service> service = draft.service_by_name(spec.name);
+    if (!service) return fail(ErrorKind::not_found, "service " + spec.name + " not found");
+    SKEP_TRY(requests::update_service(draft, service->id, service->meta.version, spec));
+    return service->id;
+  };
+  if (needs_vetting(spec)) {
+    SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
+    store::Draft draft(*store);
+    SKEP_CO_TRY(apply(draft));
+    SKEP_CO_TRY(vet_change(*store, draft, request.principal));
   }
-  co_return vet_change(*store, draft, request.principal);
+  SKEP_CO_TRY_ASSIGN(whole, need_whole_store(context));
+  std::vector<model::VolumeNews> news;
+  store::Draft draft(*whole);
+  // If the change itself fails, so does its write, with a message that suits the user's rights.
+  if (const auto id = adds_mounts ? apply(draft) : model::ServiceId(); id && *id) {
+    const store::Row<model::ServiceSpec> stored = draft.spec_of(*draft.service(*id));
+    SKEP_CO_TRY_ASSIGN(news, data::admit_mounts(draft, before, *stored, seen, ids));
+  }
+  if (std::string why = data::why_together(draft, before, spec); !why.empty())
+    warnings.push_back(spec.name + ": " + why);
+  co_return co_await tell_of_volumes(context, std::move(news));
 }
 
 Answer create_service(Context& context, const Request& request, Exchange&) {
@@ -71,7 +93,7 @@ Answer create_service(Context& context, const Request& request, Exchange&) {
       co_await context.shared.image_lookups.complete(context.images, nullptr, &spec.task);
   SKEP_CO_TRY_ASSIGN(store, need_store(context));
   SKEP_CO_TRY(settle_spec(spec, nullptr, *store, warnings));
-  SKEP_CO_TRY(co_await vet_spec(context, request, model::ServiceId(), spec));
+  SKEP_CO_TRY(co_await vet_spec(context, request, nullptr, spec, warnings));
   manager::CreateService create{spec};
   SKEP_CO_TRY_ASSIGN(const std::string id, co_await api::write(context, std::move(create)));
   co_return Response::json(with_warnings(docker_json::created_to_json(id), warnings), 201)
@@ -221,11 +243,11 @@ Answer update_service(Context& context, const Request& request, Exchange&) {
       co_await context.shared.image_lookups.complete(context.images, &before->task, &after.task);
   const requests::RegistryAnswers answers =
       co_await confirm_image(context, before->task, after.task);
-  SKEP_CO_TRY(keep_data_settings(after, *before, warnings));
+  SKEP_CO_TRY(check_folder_volumes(before->task.container, after.task.container));
   SKEP_CO_TRY_ASSIGN(store, need_store(context));  // the pointer doesn't outlive a suspension
   SKEP_CO_TRY(settle_spec(after, before.get(), *store, warnings));
   SKEP_CO_TRY(admit_spec(context, request, after, answers));
-  SKEP_CO_TRY(co_await vet_spec(context, request, service->id, after));
+  SKEP_CO_TRY(co_await vet_spec(context, request, before.get(), after, warnings));
   SKEP_CO_TRY_ASSIGN(const std::optional<int64_t> canary, request.query_number("canary"));
   if (canary.value_or(1) < 1)
     co_return fail(ErrorKind::invalid, "query canary: must be at least 1");

@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "core/base/text.hpp"
-#include "core/data/where.hpp"
+#include "core/data/new_mounts.hpp"
 #include "core/model/stack.hpp"
 #include "core/rules/docker_paths.hpp"
 #include "core/rules/features.hpp"
@@ -25,7 +25,6 @@
 #include "daemon/agent/containers/log_request.hpp"
 #include "daemon/agent/images/task_images.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
-#include "daemon/api/handler/volume_checks.hpp"
 #include "daemon/base/time_zones.hpp"
 
 namespace skep::api {
@@ -45,48 +44,10 @@ void keep_template(const model::TaskSpec& before, model::ServiceSpec& spec) {
   same.registry_auth = std::move(after.registry_auth);
 }
 
-// `skep stack deploy` may turn a Compose path such as ./data into a volume, whereas Docker's CLI
-// makes it a bind mount. This function refuses an update that replaces such a volume with a bind
-// mount, because the service would no longer see its data.
-Status check_folder_volumes(const model::ContainerSpec& before, const model::ContainerSpec& after) {
-  for (const model::Mount& old : before.mounts) {
-    if (!old.volume || !old.volume->labels.contains(model::kStackFolderLabel)) continue;
-    const auto next = std::ranges::find(after.mounts, old.target, &model::Mount::target);
-    if (next == after.mounts.end() || next->type != model::MountType::bind) continue;
-    return fail(ErrorKind::conflict, "the data of " + old.target + " is in volume " + old.source +
-                                         ", not in " + next->source +
-                                         ": use `skep stack deploy`, or remove that mount first");
-  }
-  return {};
-}
-
-// Copies the labels that control how volumes are kept from `before` to `spec`, if `spec` lacks
-// them. Returns the copied labels as "a=1, b=2".
-std::string restore_data_labels(model::ServiceSpec& spec, const model::ServiceSpec& before) {
-  std::string kept;
-  const auto keep = [&](std::string_view name, const std::string& value) {
-    const auto label = before.labels.find(std::string(name));
-    const bool is_restored =
-        label != before.labels.end() && label->second == value && spec.labels.insert(*label).second;
-    if (is_restored) model::append_item(kept, ", ", label->first + "=" + value);
-    return is_restored;
-  };
-  const bool is_for_one_machine = keep(model::kWrittenForLabel, "machine");
-  keep(model::kVolumesLabel, "pin");
-  keep(model::kVolumesLabel, "share");
-  // With kAnonymousVolumesLabel=keep, a service's tasks are pinned to the node that has their
-  // volumes. So when copying that label from the old spec, also copy kVolumesLabel=move, if the old
-  // spec had it, which lets them move (see compose/storage_keys.cpp).
-  if (keep(model::kAnonymousVolumesLabel, "keep") && !is_for_one_machine &&
-      std::ranges::none_of(spec.task.container.mounts, &model::may_be_local))
-    keep(model::kVolumesLabel, "move");
-  return kept;
-}
-
 void warn_of_anonymous_volumes(const model::ServiceSpec& before, const model::ServiceSpec& after,
                                std::vector<std::string>& warnings) {
-  const bool keeps = model::keeps_anonymous_volumes(after.labels);
-  if (keeps == model::keeps_anonymous_volumes(before.labels)) return;
+  const bool keeps = model::may_keep_anonymous_volumes(after);
+  if (keeps == model::may_keep_anonymous_volumes(before)) return;
   const std::string way_out =
       keeps ? "to keep their data, run `skep volume backup --pause OLD FILE` now, and `skep volume "
               "restore --stop --replace NEW FILE` once the next task runs (`docker inspect "
@@ -147,6 +108,18 @@ void settle_defaults(model::ServiceSpec& spec, const model::ServiceSpec* before,
 }
 
 }  // namespace
+
+Status check_folder_volumes(const model::ContainerSpec& before, const model::ContainerSpec& after) {
+  for (const model::Mount& old : before.mounts) {
+    if (!old.volume || !old.volume->labels.contains(model::kStackFolderLabel)) continue;
+    const auto next = std::ranges::find(after.mounts, old.target, &model::Mount::target);
+    if (next == after.mounts.end() || next->type != model::MountType::bind) continue;
+    return fail(ErrorKind::conflict, "the data of " + old.target + " is in volume " + old.source +
+                                         ", not in " + next->source +
+                                         ": use `skep stack deploy`, or remove that mount first");
+  }
+  return {};
+}
 
 Status login_is_usable(const std::string& registry_auth) {
   const auto login = docker_json::parse_registry_login(registry_auth);
@@ -209,16 +182,6 @@ Status vet_change(const store::View& before, const store::View& after,
   return {};
 }
 
-Status keep_data_settings(model::ServiceSpec& spec, const model::ServiceSpec& before,
-                          std::vector<std::string>& warnings) {
-  const std::string kept = restore_data_labels(spec, before);
-  if (!kept.empty()) {
-    warnings.push_back(spec.name + " keeps " + kept +
-                       ": a label that protects data stays until you give it another value");
-  }
-  return check_folder_volumes(before.task.container, spec.task.container);
-}
-
 void warn_of_kept_labels(const model::ServiceSpec& previous, const model::ServiceSpec& amended,
                          std::vector<std::string>& warnings) {
   model::Labels changed;
@@ -246,17 +209,12 @@ void warn_of_heirs(const store::View& after, const model::ServiceSpec& removed,
 }
 
 std::vector<std::string> rollback_warnings(const model::ServiceSpec& present,
-                                           model::ServiceSpec previous) {
+                                           const model::ServiceSpec& previous) {
   std::vector<std::string> warnings;
   model::ServiceSpec amended = previous;
   model::amend_rollback({&present, 1}, {&amended, 1});
   warn_of_kept_labels(previous, amended, warnings);
   warn_of_anonymous_volumes(present, amended, warnings);
-  if (const std::string lost = restore_data_labels(previous, present); !lost.empty()) {
-    warnings.push_back("the rollback removes " + lost + " from " + present.name +
-                       ", so its next tasks may start without their data; `docker service update "
-                       "--label-add` puts a label back");
-  }
   return warnings;
 }
 
@@ -265,7 +223,7 @@ Status settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,
   const model::ClusterSpec& cluster = store.cluster()->spec;
   SKEP_TRY(agent::check_log_patterns("TaskTemplate.LogDriver", model::log_driver_of(spec.task)));
   SKEP_TRY(settle_schedule(spec));
-  SKEP_TRY(check_volume_options(store, before, spec));
+  SKEP_TRY(data::check_volume_options(store, before, spec));
   if (before) spec.task.guarded_volumes = before->task.guarded_volumes;
   spec.task.confined = before && before->task.confined;
   if (before) keep_template(before->task, spec);

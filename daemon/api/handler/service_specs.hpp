@@ -44,11 +44,9 @@ bool needs_vetting(const model::ServiceSpec& spec);
 Status vet_change(const store::View& before, const store::View& after,
                   const model::Principal& principal);
 
-// Keeps an update from losing data. Copies the labels that control volumes from `before` if `spec`
-// lacks them, because `docker stack deploy` drops labels that aren't in its file. Errors: conflict,
-// if a bind mount replaces a volume that `skep stack deploy` made for a path such as ./data.
-Status keep_data_settings(model::ServiceSpec& spec, const model::ServiceSpec& before,
-                          std::vector<std::string>& warnings);
+// `skep stack deploy` may turn a Compose path such as ./data into a volume, whereas Docker's CLI makes it a
+// bind. Fails with conflict if such a bind replaces the volume, because the service would no longer see its data.
+Status check_folder_volumes(const model::ContainerSpec& before, const model::ContainerSpec& after);
 
 // Appends a warning if model::amend_rollback() has made `amended` differ from `previous` in its labels.
 void warn_of_kept_labels(const model::ServiceSpec& previous, const model::ServiceSpec& amended,
@@ -60,7 +58,7 @@ void warn_of_heirs(const store::View& after, const model::ServiceSpec& removed,
 
 // Returns warnings about kept labels, and data that tasks may lose, in a rollback from `present` to `previous`.
 std::vector<std::string> rollback_warnings(const model::ServiceSpec& present,
-                                           model::ServiceSpec previous);
+                                           const model::ServiceSpec& previous);
 
 // Finishes `spec` just before it is stored, by setting the fields that Docker's JSON lacks.
 // `before` is the service's current spec, or null. May append to `warnings`. Errors: invalid; conflict.

@@ -1,4 +1,4 @@
-// The rows of data answer most questions. Only a volume that was made on a worker itself needs a search.
+// A search is one request to each node, whose answer has a digit for each name.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/handler/volume_checks.hpp"
 
@@ -8,72 +8,55 @@
 #include <set>
 
 #include "core/base/text.hpp"
-#include "core/data/where.hpp"
-#include "core/model/stack.hpp"
+#include "core/model/limits.hpp"
 #include "core/rules/mounts.hpp"
-#include "core/rules/volume_devices.hpp"
 #include "core/store/volumes.hpp"
-#include "core/templates/template.hpp"
+#include "daemon/agent/volumes/path_probes.hpp"
 #include "daemon/agent/volumes/volumes.hpp"
-#include "daemon/api/handler/lookup.hpp"
 #include "daemon/api/remote/node_client.hpp"
 
 namespace skep::api {
 namespace {
 
 constexpr size_t kVolumeNodesNamedMax = 5;  // in one message
+constexpr size_t kNamesAskedAtOnce = 64;    // even the longest paths then fit into a header
+constexpr char kNotSeen = '-';
 
-// A worker chooses its host name, and the user will paste this into a shell.
-std::string safe_name_of(const store::View& view, const store::Row<model::Node>& node) {
-  const std::string& hostname = node->description.hostname;
-  const bool is_usable = model::is_alphanumeric(hostname, "-._") && !hostname.starts_with('-') &&
-                         find_node(view, hostname).value_or(nullptr) == node;
-  return is_usable ? hostname : node->id.str();
+std::optional<data::Sighting> sight_volume(const Context& context, const std::string& name) {
+  const Result<agent::Volume> volume = context.volumes.find(name);
+  if (!volume || volume->cluster || volume->data.state == data::Mark::State::spare ||
+      volume->mark.role == model::VolumeMark::Role::copy)
+    return std::nullopt;
+  const model::Storage of_driver =
+      volume->scope == "global" ? model::Storage::shared : model::Storage::local;
+  const model::Storage storage =
+      model::storage_of({volume->driver, volume->options}, volume->labels, of_driver);
+  return storage == model::Storage::local ? data::Sighting::files : data::Sighting::share;
 }
 
-bool has_files(const store::View& view, const model::Data& row) {
-  return row.state == model::Data::State::live && !data::is_lost(view, row);
+std::optional<data::Sighting> sight_path(const Result<agent::PathKind>& kind) {
+  if (kind == agent::PathKind::shared) return data::Sighting::share;
+  if (kind == agent::PathKind::empty_folder) return data::Sighting::empty_folder;
+  if (kind == agent::PathKind::folder || kind == agent::PathKind::other)
+    return data::Sighting::files;
+  return std::nullopt;
 }
 
-model::VolumeDriverConfig driver_in(const model::Mount& mount) {
-  return mount.volume ? mount.volume->driver.value_or(model::VolumeDriverConfig())
-                      : model::VolumeDriverConfig();
-}
-
-// Whether the volume of `row` is what `wanted` asks for. A share's other options, such as its password, hold
-// for each node that has yet to create it.
-bool is_as_wanted(const model::Data& row, const model::VolumeDriverConfig& wanted) {
-  const model::VolumeDriverConfig present = row.driver.value_or(model::VolumeDriverConfig());
-  if (model::is_plain_volume(present) && model::is_plain_volume(wanted)) return true;
-  if (model::volume_driver_name(present.name) != model::volume_driver_name(wanted.name))
-    return false;
-  const auto is_template = [](const auto& option) { return templates::is_template(option.second); };
-  if (std::ranges::any_of(wanted.options, is_template)) return true;
-  return row.shared ? model::share_address(present) == model::share_address(wanted)
-                    : present.options == wanted.options;
-}
-
-// Whether the mount says how its volume is to be made, and says something else than in `before`.
-bool asks_anew(const model::ServiceSpec* before, const model::Mount& mount) {
-  if (mount.type != model::MountType::volume || !mount.volume) return false;
-  const std::vector<model::Mount> none;
-  const std::vector<model::Mount>& mounts = before ? before->task.container.mounts : none;
-  const auto old = std::ranges::find(mounts, mount.source, &model::Mount::source);
-  if (old == mounts.end()) return mount.volume->driver.has_value();
-  // Without options, only a stack's own volume says anything: that it is a plain one.
-  return driver_in(*old) != driver_in(mount) &&
-         (mount.volume->driver || mount.volume->labels.contains(model::kStackLabel));
-}
-
-asio::awaitable<void> drop_those_on(Context& context, model::NodeId node,
-                                    std::set<std::string>& absent) {
+asio::awaitable<void> search_node(Context& context, model::NodeId node,
+                                  const std::vector<std::string>& names, data::Sightings& seen) {
   const Request asker = Request::routine();
-  const std::set<std::string> names = absent;  // other calls change it meanwhile
-  for (const std::string& name : names) {
-    const Result<std::string> found =
-        co_await fetch_from_node(context, asker, node, "GET", "/volumes/" + name, kInspectBytesMax);
-    if (found) absent.erase(name);
-    if (!found && found.error().kind != ErrorKind::not_found) break;
+  for (size_t first = 0; first < names.size(); first += kNamesAskedAtOnce) {
+    const size_t count = std::min(kNamesAskedAtOnce, names.size() - first);
+    std::string target = "/skep/v1/volume-search?";
+    for (size_t i = 0; i < count; ++i) target += "&name=" + escape(names[first + i]);
+    const Result<std::string> answer =
+        co_await fetch_from_node(context, asker, node, "GET", target, count + 2);
+    if (!answer || answer->size() != count + 2) co_return;
+    for (size_t i = 0; i < count; ++i) {
+      const int digit = (*answer)[i + 1] - '0';
+      if (digit >= 0 && digit <= static_cast<int>(data::Sighting::share))
+        seen[names[first + i]][node] = static_cast<data::Sighting>(digit);
+    }
   }
 }
 
@@ -86,13 +69,15 @@ std::vector<std::string> other_nodes_with(const Context& context, const Request&
     return {};
   std::vector<std::string> nodes;
   for (const data::DataRow& row : data::named(*view, volume)) {
-    if (!has_files(*view, *row) || row->node == context.control.membership().node) continue;
+    if (row->state != model::Data::State::live || data::is_lost(*view, *row) ||
+        row->node == context.control.membership().node)
+      continue;
     if (nodes.size() == kVolumeNodesNamedMax) {
       nodes.emplace_back("others");
       break;
     }
     if (const store::Row<model::Node> node = view->node(row->node))
-      nodes.push_back(safe_name_of(*view, node));
+      nodes.push_back(data::safe_name_of(*view, *node));
   }
   return nodes;
 }
@@ -111,54 +96,51 @@ Status check_volumes_are_here(const Context& context, const Request& request,
   return {};
 }
 
-Status check_volume_options(const store::View& store, const model::ServiceSpec* before,
-                            const model::ServiceSpec& spec) {
-  for (const model::Mount& mount : spec.task.container.mounts) {
-    if (!asks_anew(before, mount)) continue;
-    for (const data::DataRow& row : data::named(store, mount.source)) {
-      const bool is_own =
-          std::ranges::count(row->mounts, spec.name, &model::ServiceMount::service) > 0 ||
-          (!row->owner.empty() && row->owner == spec.owner);
-      const store::Row<model::Node> node = store.node(row->node);
-      if (!is_own || !node || !has_files(store, *row) || is_as_wanted(*row, driver_in(mount)))
-        continue;
-      return fail(
-          ErrorKind::conflict,
-          fmt::format(
-              "volume {0} on {1} was made with another driver or other options, and would "
-              "keep them; give it a new name, and take the data along with `skep volume "
-              "backup` and `restore`; to start empty, stop its services and run `skep --node {1} "
-              "volume rm {0}`",
-              mount.source, safe_name_of(store, node)));
-    }
-  }
-  return {};
-}
-
-asio::awaitable<Result<std::vector<std::string>>> absent_volumes(Context& context,
-                                                                 std::vector<std::string> volumes) {
+asio::awaitable<Result<data::Sightings>> search_nodes(Context& context,
+                                                      std::set<std::string> names) {
+  data::Sightings seen;
+  if (names.empty()) co_return seen;
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_whole_store(context));
-  std::set<std::string> absent;
-  for (const std::string& name : volumes) {
-    // A spec with a bad name is refused anyway, and a template stands for many volumes.
-    if (model::validate_volume_name(name) && data::named(*store, name).empty() &&
-        !store::volume_named(*store, name))
-      absent.insert(name);
-  }
-  if (absent.empty()) co_return std::vector<std::string>();
   std::vector<model::NodeId> nodes;
   store->each<model::Node>([&](const store::Row<model::Node>& node) {
     if (!store::is_silent(*store, node->id)) nodes.push_back(node->id);
   });
-  SKEP_CO_TRY(may_ask_nodes(nodes.size(), "create the external volumes with `skep --node NODE`"));
-  const auto ask = [&](size_t index) { return drop_those_on(context, nodes[index], absent); };
+  if (!may_ask_nodes(nodes.size(), "")) nodes.assign(1, context.control.membership().node);
+  const std::vector<std::string> list(names.begin(), names.end());
+  const auto ask = [&](size_t index) { return search_node(context, nodes[index], list, seen); };
   co_await for_many_nodes(context, nodes.size(), ask);
-  co_return std::vector(absent.begin(), absent.end());
+  co_return seen;
 }
 
-Status check_external_volumes(const store::View& store, const std::vector<std::string>& absent) {
-  if (absent.empty()) return {};
-  std::set<std::string> unknown(absent.begin(), absent.end());
+Answer answer_search(Context& context, const Request& request, Exchange&) {
+  if (!request.is_routine())
+    co_return fail(ErrorKind::denied, "only the managers ask this; use `skep volume ls`");
+  agent::PathProbes probes(context.loop.get_executor());
+  std::string digits;
+  for (const std::string& name : request.query_values("name")) {
+    std::optional<data::Sighting> sighting = sight_volume(context, name);
+    if (model::names_a_bind(name))
+      sighting = sight_path(co_await probes.kind_of(name, agent::PathQuestion::sharing));
+    digits += sighting ? static_cast<char>('0' + static_cast<int>(*sighting)) : kNotSeen;
+  }
+  co_return Response::json('"' + digits + '"');
+}
+
+asio::awaitable<Status> tell_of_volumes(Context& context, std::vector<model::VolumeNews> news) {
+  for (const model::VolumeNews& one : news) SKEP_CO_TRY(co_await context.control.write(one));
+  co_return Status();
+}
+
+Status check_external_volumes(const store::View& store, const std::vector<std::string>& external,
+                              const data::Sightings& seen) {
+  std::set<std::string> unknown;
+  for (const std::string& name : external) {
+    // A spec with a bad name is refused anyway, and a template stands for many volumes.
+    if (model::validate_volume_name(name) && !seen.contains(name) &&
+        data::named(store, name).empty() && !store::volume_named(store, name))
+      unknown.insert(name);
+  }
+  if (unknown.empty()) return {};
   store.each_service([&](const store::Row<model::Service>& service) {
     const store::Row<model::ServiceSpec> spec = store.spec_of(*service);
     for (const model::Mount& mount : spec->task.container.mounts) unknown.erase(mount.source);

@@ -1,14 +1,14 @@
-// Refuses the requests that would give a container other files than its volume's name stands for.
+// Finds out which nodes have a volume or a folder, for the requests that would otherwise get an empty one.
 //
-// A node creates any volume that it lacks, and uses one that it has as it is. Either would end with a program
-// that runs, on an empty volume or on the wrong disk. Only what a request changes is refused, so a file that
-// has been deployed always deploys again. Rollbacks and restores don't come here.
+// The rows of data answer most questions. Only what was made on a node itself needs a search, and
+// core/data/new_mounts.hpp decides what follows from it.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
 #include <string>
 #include <vector>
 
+#include "core/data/new_mounts.hpp"
 #include "daemon/api/handler/context.hpp"
 
 namespace skep::api {
@@ -22,17 +22,19 @@ std::vector<std::string> other_nodes_with(const Context& context, const Request&
 Status check_volumes_are_here(const Context& context, const Request& request,
                               const model::ContainerSpec& container);
 
-// Fails with conflict if `spec` asks for another driver or other options than its data has. `before` may be
-// null. Any thread.
-Status check_volume_options(const store::View& store, const model::ServiceSpec* before,
-                            const model::ServiceSpec& spec);
+// Asks all nodes for the `names`. One that doesn't answer counts as lacking them. Where there are too many to
+// ask, only this one is.
+asio::awaitable<Result<data::Sightings>> search_nodes(Context& context,
+                                                      std::set<std::string> names);
+// A node's half of that.
+Answer answer_search(Context& context, const Request& request, Exchange& exchange);
 
-// Those of the `volumes` that the managers don't know, and that no node has. A node that doesn't answer counts
-// as lacking them. Errors: too_large if there are too many nodes to ask.
-asio::awaitable<Result<std::vector<std::string>>> absent_volumes(Context& context,
-                                                                 std::vector<std::string> volumes);
-// Fails with invalid unless a service names each of the `absent` external volumes, and so will create it or has
-// done without it. Reads all services; any thread.
-Status check_external_volumes(const store::View& store, const std::vector<std::string>& absent);
+// Tells the leader what data::admit_mounts() has returned.
+asio::awaitable<Status> tell_of_volumes(Context& context, std::vector<model::VolumeNews> news);
+
+// Fails with invalid unless each of the `external` volumes exists, or a service names it, and so will create
+// it or has done without it. Reads all services; any thread.
+Status check_external_volumes(const store::View& store, const std::vector<std::string>& external,
+                              const data::Sightings& seen);
 
 }  // namespace skep::api

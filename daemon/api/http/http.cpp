@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/http/http.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <array>
 
@@ -77,6 +79,15 @@ std::string_view path_and_query(std::string_view target) {
     return target.substr(std::min(target.find_first_of("/?", 2), target.size()));
   }
   return target;
+}
+
+std::string escape(std::string_view text) {
+  std::string out;
+  for (const unsigned char c : text) {
+    const bool is_plain = std::isalnum(c) || c == '-' || c == '_' || c == '.' || c == '~';
+    out += is_plain ? std::string(1, static_cast<char>(c)) : fmt::format("%{:02X}", unsigned{c});
+  }
+  return out;
 }
 
 std::optional<std::string> unescape(std::string_view text, bool plus_is_space) {

@@ -12,19 +12,6 @@
 #include "daemon/api/http/http.hpp"
 
 namespace skep::api {
-namespace {
-
-// Percent-encodes `text`, as in a URL's query.
-std::string detail_escaped(std::string_view text) {
-  std::string out;
-  for (const unsigned char c : text) {
-    const bool is_plain = std::isalnum(c) || c == '-' || c == '_' || c == '.' || c == '~';
-    out += is_plain ? std::string(1, static_cast<char>(c)) : fmt::format("%{:02X}", unsigned{c});
-  }
-  return out;
-}
-
-}  // namespace
 
 Result<agent::LogQuery> parse_log_query(const Request& request, model::WallTime now) {
   agent::LogQuery query;
@@ -52,14 +39,14 @@ std::string log_query_text(const agent::LogQuery& query) {
   if (query.since) text += "&since=" + model::time_text(query.since);
   if (query.until) text += "&until=" + model::time_text(query.until);
   if (query.former) text += "&former=1";
-  if (!query.grep.empty()) text += "&grep=" + detail_escaped(query.grep);
+  if (!query.grep.empty()) text += "&grep=" + escape(query.grep);
   return text;
 }
 
 std::string log_details(const model::Labels& attrs) {
   std::string pairs;
   for (const auto& [name, value] : attrs) {
-    model::append_item(pairs, ",", detail_escaped(name) + "=" + detail_escaped(value));
+    model::append_item(pairs, ",", escape(name) + "=" + escape(value));
   }
   return pairs;
 }

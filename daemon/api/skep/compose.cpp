@@ -47,13 +47,7 @@ Result<std::string> translate_compose_request(const store::View& store, const st
       return build.at.refuse(
           "a build needs your machine; run `skep stack deploy` in the file's folder");
   }
-  std::set<std::string> for_one_machine;
-  for (const auto& service : store.tagged<model::Service>(store::stack_tag(project.name))) {
-    if (model::label_value(store.spec_of(*service)->labels, model::kWrittenForLabel) == "machine")
-      for_one_machine.insert(service->name);
-  }
-  SKEP_TRY_ASSIGN(const compose::Translation translation,
-                  compose::translate(project, disk, for_one_machine));
+  SKEP_TRY_ASSIGN(const compose::Translation translation, compose::translate(project, disk));
   nlohmann::json json;
   json["Name"] = project.name;
   json["Deploy"] = parse_json(translation.deploy);

@@ -12,13 +12,19 @@
 namespace skep::api {
 namespace {
 
+bool has_replicas(const scheduler::PlacementGroup& group) {
+  return std::ranges::any_of(group.members, [](const auto& member) {
+    return model::concurrent_tasks(*member.second.spec) > 1;
+  });
+}
+
 std::string print_placement_group(const store::View& store,
                                   const scheduler::PlacementGroup& group) {
   const scheduler::GroupSite site = scheduler::site_of(store, group);
   nlohmann::json out;
   for (const auto& entry : group.members) out["Services"].push_back(entry.first);
   for (const auto& [tie, services] : group.ties) {
-    if (services.size() < 2) continue;
+    if (services.size() < 2 && (!tie.is_data() || !has_replicas(group))) continue;
     nlohmann::json& reason = out["Reasons"].emplace_back();
     reason["Text"] = model::describe(tie);
     reason["Services"] = services;
@@ -32,7 +38,9 @@ std::string print_placement_group(const store::View& store,
 
 Result<List> select_placement_groups(const store::View& store, const Request&) {
   std::vector<scheduler::PlacementGroup> groups = scheduler::groups_in(store);
-  std::erase_if(groups, [](const auto& group) { return group.members.size() < 2; });
+  std::erase_if(groups, [](const scheduler::PlacementGroup& group) {
+    return group.members.size() < 2 && !has_replicas(group);
+  });
   return list_of(std::move(groups), [&store](const scheduler::PlacementGroup& group) {
     return print_placement_group(store, group);
   });

@@ -51,6 +51,7 @@ struct StackPreview {
   model::StackChange change;
   std::string answer;  // JSON: docs/reference/api.md#stacks
   bool changes_something = false;
+  std::vector<model::VolumeNews> news{};  // for the leader, before the change
 };
 
 nlohmann::json change_json(const char* kind, const std::string& name, const char* action) {
@@ -203,7 +204,32 @@ struct Asker {
   const model::Principal& principal;
   const store::View& whole;
   const requests::RegistryAnswers* answers = nullptr;  // see requests::admit_change()
+  const data::Sightings* seen = nullptr;               // only for a deploy
 };
+
+// The spec of the service that a deploy of `spec` would change, or null.
+const model::ServiceSpec* present_spec(const store::View& store, const model::ServiceSpec& spec) {
+  const store::Row<model::Service> service = store.service_by_name(spec.name);
+  return service ? store.spec_of(*service).get() : nullptr;
+}
+
+// Checks what the services of a deploy mount. `after` is the whole store with that deploy.
+Result<std::vector<model::VolumeNews>> admit_mounts(store::Draft& after, const Asker& asker,
+                                                    const model::StackChange& change,
+                                                    std::vector<std::string>& warnings) {
+  std::vector<model::VolumeNews> all;
+  base::RandomIds ids;
+  for (const model::ServiceSpec& spec : change.services) {
+    const model::ServiceSpec *before = present_spec(asker.whole, spec),
+                             *stored = present_spec(after, spec);
+    const auto news = data::admit_mounts(after, before, *stored, *asker.seen, ids);
+    if (!news) return fail(news.error().within("service " + spec.name));
+    all.insert(all.end(), news->begin(), news->end());
+    if (const std::string why = data::why_together(after, before, *stored); !why.empty())
+      warnings.push_back(spec.name + ": " + why);
+  }
+  return all;
+}
 
 // Applies `change` to an uncommitted view of the store (store::Draft) as a dry run, and describes
 // the result. Fails like preview_deploy().
@@ -218,7 +244,8 @@ Result<StackPreview> preview_change(const store::View& store, const Asker& asker
   store::Draft draft(store);
   base::RandomIds ids;
   SKEP_TRY(requests::change_stack(draft, change, ids));
-  if (store::Draft among_all(asker.whole); principal.scope)
+  store::Draft among_all(asker.whole);
+  if (principal.scope)
     SKEP_TRY(requests::change_stack(among_all, change, ids).map_error(&requests::without_names));
   requests::Stack before = requests::read_stack(store, change.stack);
   const requests::Stack after = requests::read_stack(draft, change.stack);
@@ -259,6 +286,12 @@ Result<StackPreview> preview_change(const store::View& store, const Asker& asker
   if (change.rollback_to == 0 && change.reason.empty() &&
       std::ranges::any_of(change.services, &needs_vetting))
     SKEP_TRY(vet_change(store, draft, principal));
+  const bool changes_something = !draft.empty();
+  std::vector<model::VolumeNews> news;
+  if (asker.seen) {
+    SKEP_TRY_ASSIGN(news,
+                    admit_mounts(principal.scope ? among_all : draft, asker, change, warnings));
+  }
   for (const scheduler::PlacementGroup& group : scheduler::groups_in(draft, change.stack)) {
     if (const scheduler::GroupSite site = scheduler::site_of(draft, group); site.other_data)
       warnings.push_back(group.names() + " can't run on one node yet: " + site.why_apart(draft));
@@ -269,7 +302,7 @@ Result<StackPreview> preview_change(const store::View& store, const Asker& asker
   json["Warnings"] = warnings;
   json["KnownNotes"] =
       before.revisions.empty() ? std::vector<std::string>() : before.revisions.back()->notes;
-  return StackPreview{std::move(change), json_text(json), !draft.empty()};
+  return StackPreview{std::move(change), json_text(json), changes_something, std::move(news)};
 }
 
 // Dry-runs a deploy whose image tags have been resolved; `warnings` come from resolving them.
@@ -449,6 +482,7 @@ Answer switch_stack(Context& context, const Request& request, const PlanStack& p
                    "stack " + name + " was changed since the preview; preview it again");
   Response answer = Response::json(std::move(preview.answer));
   if (request.query_flag("dry-run")) co_return std::move(answer).about("dry-run", "true");
+  SKEP_CO_TRY(co_await tell_of_volumes(context, std::move(preview.news)));
   if (preview.changes_something)
     SKEP_CO_TRY(co_await api::write(context, std::move(preview.change)));
   co_return answer;
@@ -467,8 +501,12 @@ Answer deploy_stack(Context& context, const Request& request, Exchange&) {
   requests::RegistryAnswers answers;
   SKEP_CO_TRY_ASSIGN(std::vector<std::string> warnings,
                      co_await pin_images(context, request.principal, deploy, answers));
-  SKEP_CO_TRY_ASSIGN(const std::vector<std::string> absent,
-                     co_await absent_volumes(context, deploy.external_volumes));
+  SKEP_CO_TRY_ASSIGN(const store::View* whole, need_whole_store(context));
+  std::set<std::string> sought;
+  for (const model::ServiceSpec& spec : deploy.change.services)
+    sought.merge(data::names_to_seek(*whole, present_spec(*whole, spec), spec));
+  SKEP_CO_TRY_ASSIGN(const data::Sightings seen, co_await search_nodes(context, std::move(sought)));
+  const std::vector<std::string> external = deploy.external_volumes;
   const PlanStack plan = [&](const store::View& store, Asker asker) -> Result<StackPreview> {
     const SubnetBounds bounds = overlay_bounds(store, context.options.bridge_pools);
     for (const model::NetworkSpec& network : deploy.change.networks) {
@@ -478,9 +516,10 @@ Answer deploy_stack(Context& context, const Request& request, Exchange&) {
       if (!warning->empty()) warnings.push_back(*warning);
     }
     if (!request.query_flag("dry-run")) asker.answers = &answers;  // a build may be yet to come
+    asker.seen = &seen;
     Result<StackPreview> preview = preview_deploy(store, asker, std::move(deploy), warnings);
     // This comes after the check of rights, or a scoped user could probe for others' volumes.
-    if (preview) SKEP_TRY(check_external_volumes(asker.whole, absent));
+    if (preview) SKEP_TRY(check_external_volumes(asker.whole, external, seen));
     return preview;
   };
   co_return co_await switch_stack(context, request, plan);

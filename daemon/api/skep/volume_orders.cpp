@@ -10,6 +10,7 @@
 #include "core/rules/mounts.hpp"
 #include "daemon/agent/volumes/volume_snapshots.hpp"
 #include "daemon/api/handler/json_text.hpp"
+#include "daemon/api/handler/volume_checks.hpp"
 #include "daemon/base/async/spawn.hpp"
 #include "daemon/base/async/within.hpp"
 #include "daemon/base/log.hpp"
@@ -201,6 +202,7 @@ Result<VolumeOutcome> volume_outcome(const Result<std::string>& text) {
 
 const Routes kVolumeOrderRoutes = {
     {"POST", "/skep/v1/volume-orders/{action}", &take_volume_order, Role::admin},
+    {"GET", "/skep/v1/volume-search", &answer_search, Role::admin},
 };
 
 }  // namespace skep::api

@@ -41,7 +41,8 @@ function LocalVolumes({ node }: { node: Node }) {
     if (standby) return standby.Copy && !standby.Problem ? "standby" : "pin";
     const label = labelled.data!.find(({ ID }) => ID === service.ID)?.Spec.Labels?.["skep.volumes"];
     if (label === "share") return "pin";
-    return label ?? (service.Mode === "replicated" && service.Desired === 1 ? "pin" : "move");
+    const own = claims.data!.filter(({ User }) => User === user);
+    return label ?? (service.Desired > 1 && own.every(({ Volume }) => Volume.includes(".anon-")) ? "move" : "pin");
   }
   function warning([policy, fate]: [string, string]) {
     const here = claims.data!.filter(({ Node, User }) => Node === node.ID && policyOf(User) === policy);

@@ -1,0 +1,317 @@
+// Compares a spec's mounts with its last ones and with the rows of data, and asks the scheduler where its
+// tasks would go.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/data/new_mounts.hpp"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+
+#include "core/base/text.hpp"
+#include "core/data/changes.hpp"
+#include "core/model/stack.hpp"
+#include "core/rules/constraint.hpp"
+#include "core/rules/modes.hpp"
+#include "core/rules/mounts.hpp"
+#include "core/rules/project_folders.hpp"
+#include "core/rules/volume_devices.hpp"
+#include "core/scheduler/groups.hpp"
+#include "core/store/volumes.hpp"
+#include "core/templates/template.hpp"
+
+namespace skep::data {
+namespace {
+
+using model::ServiceSpec;
+
+bool is_within_reach(const store::View& view, const model::Data& row) {
+  return row.state == model::Data::State::live && !is_lost(view, row);
+}
+
+model::VolumeDriverConfig driver_in(const model::Mount& mount) {
+  return mount.volume ? mount.volume->driver.value_or(model::VolumeDriverConfig())
+                      : model::VolumeDriverConfig();
+}
+
+// Whether the volume of `row` is what `wanted` asks for. A share's other options, such as its password, hold
+// for each node that has yet to create it.
+bool is_as_wanted(const model::Data& row, const model::VolumeDriverConfig& wanted) {
+  const model::VolumeDriverConfig present = row.driver.value_or(model::VolumeDriverConfig());
+  if (model::is_plain_volume(present) && model::is_plain_volume(wanted)) return true;
+  if (model::volume_driver_name(present.name) != model::volume_driver_name(wanted.name))
+    return false;
+  const auto is_template = [](const auto& option) { return templates::is_template(option.second); };
+  if (std::ranges::any_of(wanted.options, is_template)) return true;
+  return row.shared ? model::share_address(present) == model::share_address(wanted)
+                    : present.options == wanted.options;
+}
+
+// Whether the mount says how its volume is to be made, and says something else than in `before`.
+bool asks_anew(const ServiceSpec* before, const model::Mount& mount) {
+  if (mount.type != model::MountType::volume || !mount.volume) return false;
+  const std::vector<model::Mount> none;
+  const std::vector<model::Mount>& mounts = before ? before->task.container.mounts : none;
+  const auto old = std::ranges::find(mounts, mount.source, &model::Mount::source);
+  if (old == mounts.end()) return mount.volume->driver.has_value();
+  // Without options, only a stack's own volume says anything: that it is a plain one.
+  return driver_in(*old) != driver_in(mount) &&
+         (mount.volume->driver || mount.volume->labels.contains(model::kStackLabel));
+}
+
+// The name of the data that the first replica has at `mount`; empty if there is none to look for.
+std::string first_name_at(const ServiceSpec& spec, const model::Mount& mount) {
+  const bool is_bind = model::is_data_bind(mount) && !model::is_machine_path(mount.source);
+  if (!is_bind && mount.type != model::MountType::volume) return "";
+  const model::Task first{.service_name = spec.name, .slot = model::is_job(spec.mode) ? 0U : 1U};
+  const std::string name = model::data_name(model::mount_text(mount.source, first, spec, nullptr));
+  return model::validate_data_name(name) ? name : "";
+}
+
+bool may_lose_data(const ServiceSpec& spec) {
+  return spec.settings.volume_policy == model::VolumePolicy::move;
+}
+
+std::string node_names(const store::View& view, const std::vector<model::NodeId>& nodes) {
+  constexpr size_t kNamedMax = 5;
+  std::vector<std::string> names;
+  for (const model::NodeId id : nodes) {
+    if (const store::Row<model::Node> node = view.node(id))
+      names.push_back(safe_name_of(view, *node));
+  }
+  std::ranges::sort(names);
+  if (names.size() <= kNamedMax) return model::join(names, ", ");
+  names.resize(kNamedMax);
+  return model::join(names, ", ") + " and others";
+}
+
+tl::unexpected<Error> ask_for_node(const store::View& view, const std::string& name,
+                                   const std::vector<model::NodeId>& nodes) {
+  return fail(
+      ErrorKind::conflict,
+      fmt::format("{} is on several nodes ({}), each with its own files; choose one with "
+                  "the constraint node.hostname==NODE, or add the label skep.volumes=pin "
+                  "if each replica is to have its own",
+                  model::names_a_bind(name) ? name : "volume " + name, node_names(view, nodes)));
+}
+
+// The nodes on which `name` is to get a row. A path that all suitable nodes have is a part of the machines.
+Result<std::vector<model::NodeId>> nodes_to_note(const store::View& view, const ServiceSpec& spec,
+                                                 const std::string& name,
+                                                 const std::map<model::NodeId, Sighting>& seen) {
+  const bool is_bind = model::names_a_bind(name);
+  const auto suits = [&](const store::Row<model::Node>& node) {
+    return node && (!is_bind || model::satisfies_constraints(*node, spec.task));
+  };
+  std::map<Sighting, std::vector<model::NodeId>> nodes;
+  for (const auto& [node, sighting] : seen) {
+    if (suits(view.node(node))) nodes[sighting].push_back(node);
+  }
+  // A file server has as its own folder what the others have as a share.
+  if (nodes.contains(Sighting::share) && (is_bind || nodes.size() == 1))
+    return std::vector{nodes[Sighting::share].front()};
+  const bool has_files = nodes.contains(Sighting::files);
+  const std::vector<model::NodeId>& best =
+      nodes[has_files ? Sighting::files : Sighting::empty_folder];
+  if (best.size() > 1 && !model::shares_volumes(spec)) return std::vector<model::NodeId>();
+  if (!is_bind) return best;
+  size_t suitable = 0;
+  view.each_node([&](const store::Row<model::Node>& node) {
+    suitable += suits(node) && !store::is_silent(view, node->id);
+  });
+  if (best.size() > 1 && best.size() < suitable && has_files) return ask_for_node(view, name, best);
+  return best.size() == 1 && suitable > 1 ? best : std::vector<model::NodeId>();
+}
+
+// The written data that a service has had at the place of `added`, and no longer mounts under `spec`; or null.
+DataRow displaced_by(const store::View& view, const ServiceSpec& before, const ServiceSpec& spec,
+                     const model::Mount& added) {
+  const std::string target = model::clean_path(added.target);
+  for (const DataRow& row : mounted_by(view, spec.name)) {
+    const auto own = std::ranges::find(row->mounts, spec.name, &model::ServiceMount::service);
+    if (!is_within_reach(view, *row) || row->unwritten || row->shared || row->reported_shared)
+      continue;
+    if (own->source.empty()) {
+      const model::Task task{.service_name = spec.name, .slot = own->slot};
+      if (row->name == model::anonymous_volume_name(model::anonymous_volume_prefix(task), target) &&
+          !model::anonymous_volumes_among(task, before, {row->name}).empty() &&
+          model::may_keep_anonymous_volumes(spec))
+        return row;
+      continue;
+    }
+    const auto is_own = [&](const model::Mount& mount) {
+      return model::data_name(mount.source) == model::data_name(own->source);
+    };
+    const auto old = std::ranges::find_if(before.task.container.mounts, is_own);
+    if (old != before.task.container.mounts.end() && !old->read_only &&
+        !first_name_at(before, *old).empty() &&
+        are_one_tree(model::clean_path(old->target), target) &&
+        std::ranges::none_of(spec.task.container.mounts, is_own))
+      return row;
+  }
+  return nullptr;
+}
+
+// A volume that exists has either got the files from a person, or is that person's word that it is to be empty.
+Status check_nothing_is_left(const store::View& view, const ServiceSpec& before,
+                             const ServiceSpec& spec, const model::Mount& added,
+                             const Sightings& seen) {
+  const std::string name = first_name_at(spec, added);
+  if (added.read_only || seen.contains(name) || !named(view, name).empty() ||
+      store::volume_named(view, name))
+    return {};
+  const DataRow left = displaced_by(view, before, spec, added);
+  if (!left) return {};
+  const std::string node = safe_name_of(view, *view.node(left->node));
+  const std::string stack = added.volume ? model::stack_name(added.volume->labels) : "";
+  const std::string make =
+      model::names_a_bind(name)
+          ? fmt::format("create {} on {}", name, node)
+          : fmt::format(
+                "run `skep --node {} volume create {}{}`", node,
+                stack.empty() ? "" : fmt::format("--label {}={} ", model::kStackLabel, stack),
+                name);
+  const std::string keep = model::names_a_bind(left->name) || stack.empty()
+                               ? "mount that there"
+                               : fmt::format("mount a volume with `name: {}` there", left->name);
+  return fail(
+      ErrorKind::conflict,
+      fmt::format("{} would start empty, because its data is in {} on {}; to keep the data, "
+                  "{}; to start with other files, first {}",
+                  added.target, left->name, node, keep, make));
+}
+
+// Fails if the tasks would wait for ever for the data of `names`.
+Status check_reachable(const store::View& view, const ServiceSpec& spec,
+                       const std::set<std::string>& names) {
+  const scheduler::PlacementGroup group = scheduler::group_of(view, spec);
+  if (group.members.empty()) return {};
+  const scheduler::GroupSite site = scheduler::site_of(view, group);
+  for (const auto& [name, volume] : site.volumes) {
+    const scheduler::VolumeNode& place = volume.place;
+    if (!names.contains(name)) continue;
+    if (place.apart) {
+      std::vector<model::NodeId> nodes;
+      for (const DataRow& row : with_files(view, name)) nodes.push_back(row->node);
+      return ask_for_node(view, name, nodes);
+    }
+    if (!is_in_cluster(place.node) || model::satisfies_constraints(*place.node, spec.task))
+      continue;
+    return fail(ErrorKind::conflict,
+                fmt::format("volume {0} is on {1}, which the constraints rule out; take it along "
+                            "with `skep volume move {0} NODE`, or add the label skep.volumes=pin "
+                            "for another, empty one",
+                            name, safe_name_of(view, *place.node)));
+  }
+  const bool is_new_cause = site.other_data && (names.contains(site.other_data->name) ||
+                                                names.contains(site.data->data->name));
+  return is_new_cause ? fail(ErrorKind::conflict, site.why_apart(view)) : Status();
+}
+
+}  // namespace
+
+std::set<std::string> added_names(const ServiceSpec* before, const ServiceSpec& spec) {
+  std::set<std::string> names;
+  for (const model::Mount& mount : spec.task.container.mounts)
+    names.insert(first_name_at(spec, mount));
+  for (size_t i = 0; before && i < before->task.container.mounts.size(); ++i)
+    names.erase(first_name_at(*before, before->task.container.mounts[i]));
+  names.erase("");
+  return names;
+}
+
+std::set<std::string> names_to_seek(const store::View& view, const ServiceSpec* before,
+                                    const ServiceSpec& spec) {
+  std::set<std::string> names = added_names(before, spec);
+  std::erase_if(names, [&](const std::string& name) {
+    return !named(view, name).empty() || store::volume_named(view, name);
+  });
+  return names;
+}
+
+Status check_volume_options(const store::View& view, const ServiceSpec* before,
+                            const ServiceSpec& spec) {
+  for (const model::Mount& mount : spec.task.container.mounts) {
+    if (!asks_anew(before, mount)) continue;
+    for (const DataRow& row : named(view, mount.source)) {
+      const bool is_own =
+          std::ranges::count(row->mounts, spec.name, &model::ServiceMount::service) > 0 ||
+          (!row->owner.empty() && row->owner == spec.owner);
+      const store::Row<model::Node> node = view.node(row->node);
+      if (!is_own || !node || !is_within_reach(view, *row) || is_as_wanted(*row, driver_in(mount)))
+        continue;
+      return fail(
+          ErrorKind::conflict,
+          fmt::format(
+              "volume {0} on {1} was made with another driver or other options, and would "
+              "keep them; give it a new name, and take the data along with `skep volume "
+              "backup` and `restore`; to start empty, stop its services and run `skep --node {1} "
+              "volume rm {0}`",
+              mount.source, safe_name_of(view, *node)));
+    }
+  }
+  return {};
+}
+
+Result<std::vector<model::VolumeNews>> admit_mounts(store::Draft& after, const ServiceSpec* before,
+                                                    const ServiceSpec& spec, const Sightings& seen,
+                                                    model::IdSource& ids) {
+  std::vector<model::VolumeNews> news;
+  const std::set<std::string> names = added_names(before, spec);
+  if (names.empty() || may_lose_data(spec) || !is_migrated(after)) return news;
+  for (const model::Mount& mount : spec.task.container.mounts) {
+    if (before && names.contains(first_name_at(spec, mount)))
+      SKEP_TRY(check_nothing_is_left(after, *before, spec, mount, seen));
+  }
+  if (model::is_global(spec.mode)) return news;
+  for (const std::string& name : names_to_seek(after, before, spec)) {
+    const auto found = seen.find(name);
+    if (found == seen.end()) continue;
+    SKEP_TRY_ASSIGN(const std::vector<model::NodeId> nodes,
+                    nodes_to_note(after, spec, name, found->second));
+    for (const model::NodeId node : nodes) {
+      const bool is_share = found->second.at(node) == Sighting::share;
+      news.push_back({model::VolumeNews::Kind::made,
+                      {.name = name, .node = node, .reported_shared = is_share}});
+      SKEP_TRY(note(after, news.back(), ids, {}));
+    }
+  }
+  if (!model::insists_on_sharing(spec)) SKEP_TRY(check_reachable(after, spec, names));
+  return news;
+}
+
+std::string why_together(const store::View& view, const ServiceSpec* before,
+                         const ServiceSpec& spec) {
+  const auto shared_by = [](const ServiceSpec& one) {
+    std::vector<model::Tie> ties = model::ties_of(one);
+    std::erase_if(ties, [&](const model::Tie& tie) {
+      return !tie.is_data() || model::concurrent_tasks(one) < 2 || model::insists_on_sharing(one);
+    });
+    return ties;
+  };
+  const std::vector<model::Tie> ties = shared_by(spec);
+  if (ties.empty() || (before && !shared_by(*before).empty())) return "";
+  const scheduler::PlacementGroup group = scheduler::group_of(view, spec);
+  for (const model::Tie& tie : ties) {
+    if (!group.ties.contains(tie)) continue;
+    const auto is_folder = [&](const model::Mount& mount) {
+      return mount.source == tie.name && model::is_observed(mount);
+    };
+    const auto folder = std::ranges::find_if(spec.task.container.mounts, is_folder);
+    if (folder != spec.task.container.mounts.end())
+      return "its replicas run on one node, because they may write to " + folder->target +
+             "; with :ro they spread";
+    return "its replicas run on one node, because they " + model::describe(tie) +
+           "; to spread them, add the label skep.volumes=pin (each node has its own data, as a "
+           "database needs) or skep.volumes=move (it may be lost, as a cache or a log may)";
+  }
+  return "";
+}
+
+std::string safe_name_of(const store::View& view, const model::Node& node) {
+  const std::string& hostname = node.description.hostname;
+  const bool is_usable = model::is_alphanumeric(hostname, "-._") && !hostname.starts_with('-') &&
+                         view.tagged_ids(store::Kind::node, store::name_tag(hostname)).size() == 1;
+  return is_usable ? hostname : node.id.str();
+}
+
+}  // namespace skep::data
