@@ -7,6 +7,7 @@
 #include <cstdio>
 #include <filesystem>
 #include <nlohmann/json.hpp>
+#include <set>
 #include <string>
 
 #include "cli/client/connection.hpp"
@@ -268,6 +269,29 @@ Result<std::string> create_to_run(const Daemon& daemon, const RunOptions& option
   return text_at(made, "/Id");
 }
 
+// The only node that has the container's named volumes, or nullopt. A path or a port means the node that the
+// user is talking to, so a container with one doesn't go elsewhere.
+std::optional<std::string> node_with_volumes(const Daemon& daemon, const RunOptions& options,
+                                             const Strings& arguments) {
+  const Result<Json> body = run_body(options, arguments);
+  if (!body || daemon.node || !options.ports.empty()) return std::nullopt;
+  Strings sources;
+  for (const Json& bind : array_at(*body, "/HostConfig/Binds"))
+    sources.push_back(model::split(text_at(bind, ""), ':').front());
+  for (const Json& mount : array_at(*body, "/HostConfig/Mounts"))
+    sources.push_back(text_at(mount, "/Source"));
+  std::erase(sources, "");
+  std::set<std::string> nodes;
+  for (const std::string& source : sources) {
+    const Result<Json> records = daemon.get("/skep/v1/volume-records?name=" + url_escape(source));
+    if (source.starts_with('/') || !records || records->empty()) return std::nullopt;
+    for (const Json& record : *records) {
+      if (text_at(record, "/State") == "confirmed") nodes.insert(text_at(record, "/Node"));
+    }
+  }
+  return nodes.size() == 1 ? std::optional(*nodes.begin()) : std::nullopt;
+}
+
 Result<int> run_container(const RunOptions& options, const Strings& arguments,
                           const Daemon& daemon) {
   const ProcessOptions& process = options.process;
@@ -282,7 +306,12 @@ Result<int> run_container(const RunOptions& options, const Strings& arguments,
   }
   if (!options.volumes.empty() || options.table.sets("/HostConfig/Mounts"))
     SKEP_TRY(daemon.stay_on_machine());
-  SKEP_TRY_ASSIGN(const std::string id, create_to_run(daemon, options, arguments));
+  const Result<std::string> created = create_to_run(daemon, options, arguments);
+  if (!created && created.error().kind == ErrorKind::conflict) {
+    if (const std::optional<std::string> node = node_with_volumes(daemon, options, arguments))
+      return run_container(options, arguments, daemon.on_node(node));
+  }
+  SKEP_TRY_ASSIGN(const std::string id, created);
   SKEP_TRY(daemon.stay_on_machine());
   const std::string object = "/containers/" + url_escape(id);
   if (process.detach) {
