@@ -8,7 +8,7 @@
 #include <tuple>
 
 #include "core/base/text.hpp"
-#include "core/data/where.hpp"
+#include "core/data/owners.hpp"
 #include "core/rules/features.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/platforms.hpp"
