@@ -19,6 +19,7 @@
 #include "cli/output/job_runs.hpp"
 #include "cli/output/listing.hpp"
 #include "cli/values.hpp"
+#include "core/base/printable.hpp"
 #include "core/base/text.hpp"
 #include "core/model/rollout.hpp"
 #include "core/rules/image_reference.hpp"
@@ -146,7 +147,7 @@ Result<std::string> group_notes(const Daemon& daemon, const Strings& services) {
   for (const Json& group : groups) {
     for (const Json& reason : array_at(group, "/Reasons")) {
       for (const Json& member : array_at(reason, "/Services")) {
-        if (std::ranges::count(services, member) == 0) continue;
+        if (std::ranges::count(services, text_at(member, "")) == 0) continue;
         notes += fmt::format("\nThe replicas of {} run on one node, because they {}.\n",
                              text_at(member, ""), model::printable(text_at(reason, "/Text")));
       }

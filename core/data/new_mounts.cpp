@@ -6,9 +6,11 @@
 #include <fmt/core.h>
 
 #include <algorithm>
+#include <array>
 
 #include "core/base/text.hpp"
 #include "core/data/changes.hpp"
+#include "core/data/owners.hpp"
 #include "core/model/stack.hpp"
 #include "core/rules/constraint.hpp"
 #include "core/rules/modes.hpp"
@@ -202,9 +204,18 @@ Status check_reachable(const store::View& view, const ServiceSpec& spec,
                             "for another, empty one",
                             name, safe_name_of(view, *place.node)));
   }
-  const bool is_new_cause = site.other_data && (names.contains(site.other_data->name) ||
-                                                names.contains(site.data->data->name));
-  return is_new_cause ? fail(ErrorKind::conflict, site.why_apart(view)) : Status();
+  if (!site.other_data) return {};
+  // A running task's data holds the group too, even if the next task won't mount it.
+  const auto is_new = [&](const DataRow& row) { return names.contains(row->name); };
+  const auto stays = [&](const DataRow& row) {
+    return is_new(row) || std::ranges::any_of(row->mounts, [&](const model::ServiceMount& mount) {
+             return is_still_mounted(view, mount);
+           });
+  };
+  const std::array rows = {site.data->data, site.other_data};
+  return std::ranges::any_of(rows, is_new) && std::ranges::all_of(rows, stays)
+             ? fail(ErrorKind::conflict, site.why_apart(view))
+             : Status();
 }
 
 }  // namespace

@@ -109,7 +109,7 @@ class SiteSurvey {
         add_data(view_, row, place);
     }
     if (!place) return;
-    if (group_.members.size() == 1) place->service = group_.members.begin()->first;
+    if (users.size() == 1) place->service = *users.begin();
     // Data that is on the node is better than data whose heir it is.
     data::DataRow best;
     for (const auto& claim : claims) {
@@ -131,7 +131,7 @@ class SiteSurvey {
       if (!row) continue;
       if (users.contains(claim->service)) {
         own.push_back(row);
-      } else if (!row->is_removed()) {
+      } else if (!row->is_removed() && row->state != model::Data::State::lost) {
         (data::is_current(view_, *claim) ? in_use : left).push_back(row);
       }
     }
@@ -253,7 +253,9 @@ int64_t total_reserved(const std::vector<Demand>& demands, int64_t model::Resour
 std::optional<VolumeNode> GroupSite::pin_of(const store::View& view, const Task& task) const {
   std::optional<VolumeNode> pin;
   const auto add = [&](const VolumeNode& place) {
+    const bool is_first = !pin;
     add_data(view, place.data, pin);
+    if (is_first || place.service.empty()) pin->service = place.service;
     add_data(view, place.apart, pin);
   };
   for (const std::string& name : volumes_shared_by(view, task)) {
@@ -273,7 +275,7 @@ std::string GroupSite::why_apart(const store::View& view) const {
                        other_data->hostname);
   }
   for (const store::Row<Task>& task : tasks) {
-    if (!node || task->node == node->id) continue;
+    if (!node || task->node == node->id || (!gathers && !takes_tasks(*node))) continue;
     if (!gathers) {
       return fmt::format(
           "{} runs on {}, and sees the files on {} only after `skep service restart`",

@@ -57,7 +57,7 @@ Status check_group(const PlacementGroup& group);
 // Where a group's data and tasks are.
 struct GroupSite {
   struct SharedVolume {
-    VolumeNode place;             // its `service` is empty if there are several members
+    VolumeNode place;             // its `service` is empty if several share it
     skep::data::DataRow claimed;  // the data on that node that any slot claims; null if none does
   };
   std::map<std::string, SharedVolume> volumes;  // the shared volumes that are on a node, by name

@@ -141,15 +141,15 @@ const std::map<std::string, Setting> kSettings = {
     {"readonly",
      SKEP_SETS(s.task.container.mounts.at(0).read_only = true)},
     {"anonymous", SKEP_SETS(s.labels["skep.anonymous-volumes"] = v)},
-    {"volumes", SKEP_SETS(s.labels["skep.volumes"] = v)},
+    {"volumes", SKEP_SETS(s.labels["skep.volumes"] = v; if (v == "none") s.labels.erase("skep.volumes"))},
     {"group", SKEP_SETS(s.labels["skep.group"] = v)},
     {"volume-overlap", SKEP_SETS(s.labels["skep.volume-overlap"] = v)},
     {"schedule", SKEP_SETS(s.labels["skep.schedule"] = model::replace_all(v, "_", " "))},
     {"on-drain", SKEP_SETS(s.labels["skep.on-drain"] = v)},
-    {"written-for", SKEP_SETS(s.labels["skep.written-for"] = v)},
     {"and-bind", SKEP_SETS(s.task.container.mounts.push_back({model::MountType::bind, v, v}))},
-    {"bind",  // rw or ro
-     SKEP_SETS(s.task.container.mounts = {{model::MountType::bind, "/srv", "/data", v == "ro"}})},
+    {"bind",  // rw, ro, or log for the machine's own folder
+     SKEP_SETS(s.task.container.mounts = {
+                   {model::MountType::bind, v == "log" ? "/var/log" : "/srv", "/data", v == "ro"}})},
     {"cpus",
      SKEP_SETS(s.task.reservations = model::Resources{std::stoll(v) * 1'000'000'000, 0, 0})},
     {"constraint",

@@ -38,7 +38,7 @@ Result<compose::LoadOptions> parse_compose_request(const std::string& body) {
   return options;
 }
 
-Result<std::string> translate_compose_request(const store::View& store, const std::string& body) {
+Result<std::string> translate_compose_request(const std::string& body) {
   SKEP_TRY_ASSIGN(const compose::LoadOptions options, parse_compose_request(body));
   const compose::NoDisk disk;
   SKEP_TRY_ASSIGN(const compose::Project project, compose::load(options, disk));
@@ -58,10 +58,10 @@ Result<std::string> translate_compose_request(const store::View& store, const st
 
 Answer translate_compose(Context& context, const Request& request, Exchange&) {
   LargeRead read = co_await LargeRead::begin(context);
-  SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
+  SKEP_CO_TRY(read.store());
   std::string answer;
   const auto work = [&]() -> Status {
-    SKEP_TRY_ASSIGN(answer, translate_compose_request(*store, request.body));
+    SKEP_TRY_ASSIGN(answer, translate_compose_request(request.body));
     return {};
   };
   SKEP_CO_TRY(co_await read.run(work));
