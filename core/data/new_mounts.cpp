@@ -62,7 +62,8 @@ bool asks_anew(const ServiceSpec* before, const model::Mount& mount) {
 
 // The name of the data that the first replica has at `mount`; empty if there is none to look for.
 std::string first_name_at(const ServiceSpec& spec, const model::Mount& mount) {
-  const bool is_bind = model::is_data_bind(mount) && !model::is_machine_path(mount.source);
+  const bool is_bind =
+      mount.type == model::MountType::bind && !model::is_machine_path(mount.source);
   if (!is_bind && mount.type != model::MountType::volume) return "";
   const model::Task first{.service_name = spec.name, .slot = model::is_job(spec.mode) ? 0U : 1U};
   const std::string name = model::data_name(model::mount_text(mount.source, first, spec, nullptr));
@@ -198,15 +199,19 @@ Status check_reachable(const store::View& view, const ServiceSpec& spec,
     }
     if (!is_in_cluster(place.node) || model::satisfies_constraints(*place.node, spec.task))
       continue;
+    const bool is_bind = model::names_a_bind(name);
     return fail(ErrorKind::conflict,
-                fmt::format("volume {0} is on {1}, which the constraints rule out; take it along "
-                            "with `skep volume move {0} NODE`, or add the label skep.volumes=pin "
-                            "for another, empty one",
-                            name, safe_name_of(view, *place.node)));
+                fmt::format("{}{} is on {}, which the constraints rule out; {}, or add the label "
+                            "skep.volumes=pin for other files under that name",
+                            is_bind ? "" : "volume ", name, safe_name_of(view, *place.node),
+                            is_bind ? "change those" : "run `skep volume move " + name + " NODE`"));
   }
   if (!site.other_data) return {};
   // A running task's data holds the group too, even if the next task won't mount it.
-  const auto is_new = [&](const DataRow& row) { return names.contains(row->name); };
+  const auto is_new = [&](const DataRow& row) {
+    return std::ranges::any_of(names,
+                               [&](const auto& name) { return are_one_tree(name, row->name); });
+  };
   const auto stays = [&](const DataRow& row) {
     return is_new(row) || std::ranges::any_of(row->mounts, [&](const model::ServiceMount& mount) {
              return is_still_mounted(view, mount);
@@ -232,9 +237,14 @@ std::set<std::string> added_names(const ServiceSpec* before, const ServiceSpec& 
 
 std::set<std::string> names_to_seek(const store::View& view, const ServiceSpec* before,
                                     const ServiceSpec& spec) {
+  std::set<std::string> may_be_data;
+  for (const model::Mount& mount : spec.task.container.mounts) {
+    if (mount.is_volume() || !mount.read_only) may_be_data.insert(first_name_at(spec, mount));
+  }
   std::set<std::string> names = added_names(before, spec);
   std::erase_if(names, [&](const std::string& name) {
-    return !named(view, name).empty() || store::volume_named(view, name);
+    return !may_be_data.contains(name) || !named(view, name).empty() ||
+           store::volume_named(view, name);
   });
   return names;
 }

@@ -28,9 +28,9 @@ enum class Sighting : uint8_t {
 // By name, the nodes that have it.
 using Sightings = std::map<std::string, std::map<model::NodeId, Sighting>>;
 
-// The volumes and writable binds that `spec` adds to `before`, which may be null.
+// The volumes and binds that `spec` adds to `before`, which may be null.
 std::set<std::string> added_names(const model::ServiceSpec* before, const model::ServiceSpec& spec);
-// Those of them that the managers know nothing of.
+// Those of them that the managers know nothing of, without paths that are only read.
 std::set<std::string> names_to_seek(const store::View& view, const model::ServiceSpec* before,
                                     const model::ServiceSpec& spec);
 

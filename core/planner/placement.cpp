@@ -107,6 +107,7 @@ class Placement final : public Module {
          before->status.unwritten_folders != after->status.unwritten_folders))
       retry_all_ = may_be_grouped(view, view.service(after->service));
     follow_task(view, change);
+    follow_leaving(change);
   }
 
   void on_service(const store::View& view, const Change<model::Service>& change) override {
@@ -254,6 +255,19 @@ class Placement final : public Module {
     group.tasks.emplace_hint(group.tasks.end(), after->slot, after->id);
     group.untried.emplace_hint(group.untried.end(), after->slot, after->id);
     enqueue(key, group);
+  }
+
+  void follow_leaving(const Change<Task>& change) {
+    const Task& task = change.row();
+    if (task.desired != TaskState::remove || !task.observes_volumes) return;
+    const std::pair key(task.service_name, task.slot);
+    if (change.after && !task.ended() && !task.status.unwritten_folders.empty()) {
+      indexes_.leaving[key] = task.id;
+    } else if (const auto known = indexes_.leaving.find(key);
+               known != indexes_.leaving.end() && known->second == task.id) {
+      indexes_.leaving.erase(known);
+      retry_all_ = true;
+    }
   }
 
   void enqueue(const model::SpecKey& key, const Group& group) {

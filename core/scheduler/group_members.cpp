@@ -68,16 +68,6 @@ std::vector<std::string> tags_for(const Tie& tie) {
   return tags;
 }
 
-// The names under which a service with `spec` would claim the data of `tie`.
-std::vector<std::string> claimed_names(const model::ServiceSpec& spec, const Tie& tie) {
-  if (!tie.is_bind()) return {tie.name};
-  std::vector<std::string> paths = model::data_binds(spec.task, spec.labels);
-  std::erase_if(paths, [&](const std::string& path) {
-    return !data::are_one_tree(model::clean_path(path), tie.name);
-  });
-  return paths;
-}
-
 // Collects the members and the ties that can be reached from one spec.
 class GroupSearch {
  public:
@@ -161,8 +151,7 @@ class GroupSearch {
   std::map<std::string, std::set<model::NodeId>>& nodes_claimed(const std::string& name) {
     const auto [entry, is_new] = claimed_.try_emplace(name);
     if (!is_new) return entry->second;
-    const std::string tag = store::claim_tag(name.substr(0, model::kVolumeNameLengthMax));
-    for (const data::ClaimRow& claim : view_.tagged<VolumeClaim>(tag)) {
+    for (const data::ClaimRow& claim : view_.tagged<VolumeClaim>(store::claim_tag(name))) {
       if (const data::DataRow row = data::of(view_, *claim))
         entry->second[claim->service].insert(row->heir ? row->heir : row->node);
     }
@@ -214,6 +203,16 @@ class GroupSearch {
 };
 
 }  // namespace
+
+std::vector<std::string> claimed_names(const model::ServiceSpec& spec, const Tie& tie) {
+  if (!tie.is_bind()) return {tie.name};
+  std::vector<std::string> paths = model::data_binds(spec.task, spec.labels);
+  std::erase_if(paths, [&](const std::string& path) {
+    return !data::are_one_tree(model::clean_path(path), tie.name);
+  });
+  for (std::string& path : paths) path.resize(std::min(path.size(), model::kVolumeNameLengthMax));
+  return paths;
+}
 
 bool is_claim_of(const store::View& view, const VolumeClaim& claim,
                  const std::set<std::string>& services) {

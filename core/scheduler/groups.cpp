@@ -57,6 +57,7 @@ class SiteSurvey {
     std::vector<VolumeNode> pins;
     for (const auto& [tie, users] : group_.ties) {
       if (tie.kind == Tie::Kind::volume) locate(tie.name, users);
+      if (tie.is_bind()) locate_tree(tie, users);
     }
     for (const auto& [name, volume] : site_.volumes) pins.push_back(volume.place);
     pins.insert(pins.end(), pins_.begin(), pins_.end());
@@ -118,6 +119,21 @@ class SiteSurvey {
       if (!best || !best->node || row->node == place->node->id) best = row;
     }
     site_.volumes[volume] = {*place, best};
+  }
+
+  // Finds the node on which `users` have written to the path of `tie`, or to one inside or around it.
+  void locate_tree(const Tie& tie, const std::set<std::string>& users) {
+    std::optional<VolumeNode> place;
+    for (const std::string& user : users) {
+      for (const std::string& name : claimed_names(*group_.members.at(user).spec, tie)) {
+        for (const auto& claim : view_.tagged<VolumeClaim>(store::claim_tag(name))) {
+          if (claim->service == user) add_data(view_, data::of(view_, *claim), place);
+        }
+      }
+    }
+    if (!place) return;
+    if (users.size() == 1) place->service = *users.begin();
+    site_.volumes[tie.name] = {*place, nullptr};
   }
 
   // The data that `users` are to get under this name, while none of their slots has any. Several rows
@@ -258,7 +274,12 @@ std::optional<VolumeNode> GroupSite::pin_of(const store::View& view, const Task&
     if (is_first || place.service.empty()) pin->service = place.service;
     add_data(view, place.apart, pin);
   };
-  for (const std::string& name : volumes_shared_by(view, task)) {
+  // One that only reads a path doesn't leave its own data for it.
+  std::vector<std::string> names = volumes_shared_by(view, task);
+  for (const Tie& tie : model::ties_of(*view.spec_of(task))) {
+    if (tie.kind == Tie::Kind::folder) names.push_back(tie.name);
+  }
+  for (const std::string& name : names) {
     if (const auto shared = volumes.find(name); shared != volumes.end()) add(shared->second.place);
   }
   const std::optional<VolumeNode> own = own_node_of(view, task);

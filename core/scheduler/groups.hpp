@@ -46,6 +46,8 @@ PlacementGroup group_of(const store::View& view, const model::ServiceSpec& spec)
 // Returns the groups that have a member in `stack`, or all groups if `stack` is empty.
 std::vector<PlacementGroup> groups_in(const store::View& view, const std::string& stack = "");
 
+// The names under which a service with `spec` would claim the data of `tie`.
+std::vector<std::string> claimed_names(const model::ServiceSpec& spec, const model::Tie& tie);
 // Whether the claim belongs to a slot that one of `services` has now.
 bool is_claim_of(const store::View& view, const model::VolumeClaim& claim,
                  const std::set<std::string>& services);
@@ -60,7 +62,7 @@ struct GroupSite {
     VolumeNode place;             // its `service` is empty if several share it
     skep::data::DataRow claimed;  // the data on that node that any slot claims; null if none does
   };
-  std::map<std::string, SharedVolume> volumes;  // the shared volumes that are on a node, by name
+  std::map<std::string, SharedVolume> volumes;  // the shared ones and paths that are on a node
   std::optional<VolumeNode> data;               // the pinned data that holds the group on its node
   skep::data::DataRow other_data;               // pinned data on another node; usually null
   // The node of `data`, or else the best of the nodes that have tasks of the group. Null if the

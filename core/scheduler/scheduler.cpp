@@ -228,6 +228,7 @@ class SpecPass {
         now_(now),
         reboots_(indexes.reboots),
         returns_(indexes.returns),
+        leaving_(indexes.leaving),
         budget_(budget),
         current_(draft.spec_of(*draft.service(demand_.key.service))),
         group_(group_of(draft, *current_)),
@@ -324,8 +325,20 @@ class SpecPass {
   }
 
   // A task may first write to a project's folder as it stops. Those who share that folder must then stay, and so
-  // must its service under a new name. So this leaves `task` pending until that is known. Returns whether it did.
+  // must its service under a new name. The same holds for an anonymous volume, and a service that is created
+  // again. So this leaves `task` pending until that is known. Returns whether it did.
   bool queue_behind_last_look(const store::Row<Task>& task) {
+    if (const auto found = leaving_.find({task->service_name, task->slot});
+        found != leaving_.end()) {
+      const store::Row<Task> former = draft_.task(found->second);
+      if (former && former->service != task->service && !task->slot.node &&
+          !store::is_silent(draft_, former->node)) {
+        leave_pending(
+            task, "waiting for a task of the removed service " + task->service_name + " to stop",
+            {}, ConditionKind::awaits_stop);
+        return true;
+      }
+    }
     for (const model::Mount& mount : demand_.spec->task.container.mounts) {
       if (!model::is_observed(mount) || task->slot.node) continue;
       for (const data::DataRow& row : data::named(draft_, mount.source)) {
@@ -579,6 +592,7 @@ class SpecPass {
   model::WallTime now_;
   const Reboots& reboots_;
   const Returns& returns_;
+  const decltype(Indexes::leaving)& leaving_;
   store::Budget& budget_;
   store::Row<model::ServiceSpec> current_;  // the service's spec; that of the tasks may be older
   PlacementGroup group_;

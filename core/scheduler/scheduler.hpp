@@ -33,6 +33,8 @@ struct Indexes {
   NodePools pools;
   Reboots reboots;
   Returns returns;
+  // By service name and slot, the tasks of removed services that may yet write to an anonymous volume.
+  std::map<std::pair<std::string, model::Slot>, model::TaskId> leaving;
 };
 
 struct Placed {

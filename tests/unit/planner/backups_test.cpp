@@ -52,7 +52,8 @@ struct BackupWorld : World {
     model::ServiceSpec made = spec("db", replicas);
     made.task.container.mounts.push_back({.source = "data", .target = "/data"});
     if (!label.empty()) made.labels["skep.backup"] = label;
-    return made;
+    if (replicas > 1) made.task.placement.emplace().max_replicas_per_node = 1;
+  return made;
   }
 };
 

@@ -377,6 +377,7 @@ TEST_CASE(
   World world(2);
   world.edit(world.node(0), [](model::Node& node) { node.description.plugins.clear(); });
   model::ServiceSpec spec = World::spec("web", 2);
+  spec.labels["skep.volumes"] = "pin";
   const bool has_data = GENERATE(false, true);
   if (has_data)
     spec.task.container.mounts = {

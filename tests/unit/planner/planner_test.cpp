@@ -526,6 +526,7 @@ TEST_CASE("a task waits for a node that has its volume drivers") {
   // Every node has the local driver, whatever it says.
   for (const char* local : {"", "local", "volume-local"}) {
     spec = World::spec(std::string("any") + local, 3);
+    spec.labels["skep.volumes"] = "move";
     mount.volume->driver->name = local;
     spec.task.container.mounts = {mount};
     CHECK(world.spread(world.create(spec)) == Spread{{0, 1}, {1, 1}, {2, 1}});

@@ -277,6 +277,7 @@ TEST_CASE("in a wide outage an update doesn't move a replica away from its volum
   model::ServiceSpec spec = World::spec("db", 2);
   spec.task.container.mounts = {
       {.type = model::MountType::volume, .source = "rows", .target = "/d"}};
+  spec.labels["skep.volumes"] = "move";
   spec.update.emplace().parallelism = 0;
   const model::ServiceId db = world.start(spec);
   ++spec.task.force_update;

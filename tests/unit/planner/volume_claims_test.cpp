@@ -77,6 +77,7 @@ TEST_CASE_METHOD(ClaimsWorld, "a claim ends when its node finds that the volume 
 TEST_CASE("the claims of many tasks with many volumes are written in several batches") {
   World world(1, planner::kBatchReads);
   model::ServiceSpec wanted = World::spec("db", 30);
+  wanted.labels["skep.volumes"] = "pin";
   for (int i = 0; i < 100; ++i) {
     const std::string name = "data" + std::to_string(i);
     wanted.task.container.mounts.push_back({model::MountType::volume, name, "/" + name});
