@@ -455,6 +455,20 @@ void follow_stand_in(store::Draft& draft, const Task& task, const Task& replica)
   }
 }
 
+void part_replicas(store::Draft& draft, const std::string& service) {
+  const std::vector<DataRow> rows = mounted_by(draft, service);
+  for (const DataRow& row : rows) {
+    const auto is_namesake = [&](const DataRow& other) {
+      return other != row && other->name == row->name;
+    };
+    std::vector<ClaimRow> claims = claims_on(draft, row->id);
+    std::erase_if(claims, [&](const ClaimRow& claim) { return claim->service != service; });
+    if (claims.empty() || std::ranges::any_of(rows, is_namesake)) continue;
+    std::ranges::sort(claims, {}, &VolumeClaim::slot);
+    for (size_t next = 1; next < claims.size(); ++next) release(draft, claims[next]->id);
+  }
+}
+
 void forget_service(store::Draft& draft, const std::string& service) {
   for (const DataRow& stored : mounted_by(draft, service)) {
     if (stored->mounts.size() == 1) continue;

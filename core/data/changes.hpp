@@ -25,6 +25,9 @@ void follow_service(store::Draft& draft, const model::ServiceSpec& before,
 // `task` has started in the place of `replica`, a task of another service that need not exist. What both mount
 // becomes the replica's data too, unless it has other data under that name.
 void follow_stand_in(store::Draft& draft, const model::Task& task, const model::Task& replica);
+// Where all replicas of the service have the same data, leaves only the first its claim. The others then find
+// that data only while the service shares it.
+void part_replicas(store::Draft& draft, const std::string& service);
 // Takes a service off the data that others have mounted too, as if it had never run.
 void forget_service(store::Draft& draft, const std::string& service);
 

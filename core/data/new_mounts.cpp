@@ -300,30 +300,47 @@ Result<std::vector<model::VolumeNews>> admit_mounts(store::Draft& after, const S
   return news;
 }
 
-std::string why_together(const store::View& view, const ServiceSpec* before,
-                         const ServiceSpec& spec) {
-  const auto shared_by = [](const ServiceSpec& one) {
-    std::vector<model::Tie> ties = model::ties_of(one);
-    std::erase_if(ties, [&](const model::Tie& tie) {
-      return !tie.is_data() || model::concurrent_tasks(one) < 2 || model::insists_on_sharing(one);
-    });
-    return ties;
+std::string note_on_replicas(const store::View& view, const ServiceSpec* before,
+                             const ServiceSpec& spec) {
+  const auto has_replicas_with_data = [](const ServiceSpec& one) {
+    return model::concurrent_tasks(one) > 1 && !added_names(nullptr, one).empty();
   };
-  const std::vector<model::Tie> ties = shared_by(spec);
-  if (ties.empty() || (before && !shared_by(*before).empty())) return "";
+  if (!has_replicas_with_data(spec) || spec.labels.contains(std::string(model::kVolumesLabel)) ||
+      (before && has_replicas_with_data(*before) &&
+       model::shares_volumes(*before) == model::shares_volumes(spec)))
+    return "";
+  std::vector<model::Mount> mounts = spec.task.container.mounts;
+  std::ranges::stable_partition(mounts, std::not_fn(&model::is_observed));
   const scheduler::PlacementGroup group = scheduler::group_of(view, spec);
-  for (const model::Tie& tie : ties) {
+  for (const model::Mount& mount : mounts) {
+    const std::string name = model::data_name(mount.source);
+    const bool is_bind = mount.type == model::MountType::bind;
+    if (model::runs_apart(spec) && !mount.read_only && name == first_name_at(spec, mount) &&
+        (is_bind || may_be_local(view, mount)) && !is_known_as_share(view, name)) {
+      return "each node has its own files in " + mount.target +
+             ", because the spec spreads the replicas; the label skep.volumes=pin says that you "
+             "mean "
+             "that, and skep.volumes=share keeps them together";
+    }
+    using Kind = model::Tie::Kind;
+    const model::Tie tie{!is_bind          ? Kind::volume
+                         : mount.read_only ? Kind::reading
+                                           : Kind::folder,
+                         name};
     if (!group.ties.contains(tie)) continue;
-    const auto is_folder = [&](const model::Mount& mount) {
-      return mount.source == tie.name && model::is_observed(mount);
-    };
-    const auto folder = std::ranges::find_if(spec.task.container.mounts, is_folder);
-    if (folder != spec.task.container.mounts.end())
-      return "its replicas run on one node, because they may write to " + folder->target +
-             "; with :ro they spread";
-    return "its replicas run on one node, because they " + model::describe(tie) +
-           "; to spread them, add the label skep.volumes=pin (each node has its own data, as a "
-           "database needs) or skep.volumes=move (it may be lost, as a cache or a log may)";
+    const std::string why = "its replicas run on one node, because they ";
+    if (model::is_observed(mount))
+      return why + "may write to " + mount.target + "; with :ro they spread";
+    if (!model::is_plain_volume(driver_in(mount)))
+      return why + model::describe(tie) +
+             "; if all nodes see the same files there, give that volume "
+             "the label skep.shared=true";
+    return why + model::describe(tie) +
+           ", which a database doesn't survive; from their next start on they spread with the "
+           "label "
+           "skep.volumes=pin, and then each node has its own data, or with skep.volumes=move if "
+           "that "
+           "may be lost";
   }
   return "";
 }

@@ -46,9 +46,10 @@ Result<std::vector<model::VolumeNews>> admit_mounts(store::Draft& after,
                                                     const model::ServiceSpec& spec,
                                                     const Sightings& seen, model::IdSource& ids);
 
-// Says that the replicas of `spec` stay on one node, if that is new since `before`. Else "".
-std::string why_together(const store::View& view, const model::ServiceSpec* before,
-                         const model::ServiceSpec& spec);
+// Says that the replicas of `spec` stay on one node, or have separate files, if that is new since `before`.
+// Else "".
+std::string note_on_replicas(const store::View& view, const model::ServiceSpec* before,
+                             const model::ServiceSpec& spec);
 
 // The node's name in a form that is safe to paste into a shell, although a worker chooses its host name.
 std::string safe_name_of(const store::View& view, const model::Node& node);

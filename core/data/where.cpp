@@ -8,6 +8,7 @@
 #include "core/data/owners.hpp"
 #include "core/rules/features.hpp"
 #include "core/rules/mounts.hpp"
+#include "core/rules/ties.hpp"
 #include "core/rules/volume_devices.hpp"
 #include "core/rules/volume_steps.hpp"
 #include "core/store/volumes.hpp"
@@ -50,6 +51,19 @@ std::vector<DataRow> with_files(const store::View& view, const std::string& name
     return row->state == Data::State::expected || row->unwritten || row->shared ||
            row->reported_shared || is_lost(view, *row);
   });
+  return rows;
+}
+
+std::vector<DataRow> in_tree_of(const store::View& view, const std::string& path) {
+  const model::Tie tie{model::Tie::Kind::folder, path};
+  std::set<std::string> names = {path};
+  for (const DataRow& row : view.tagged<Data>(store::inner_tie_tag(tie))) names.insert(row->name);
+  for (std::string& folder : model::folders_above(tie)) names.insert(std::move(folder));
+  std::vector<DataRow> rows;
+  for (const std::string& name : names) {
+    if (!model::is_machine_path(name))
+      std::ranges::copy(with_files(view, name), std::back_inserter(rows));
+  }
   return rows;
 }
 

@@ -28,6 +28,8 @@ DataRow at(const store::View& view, model::NodeId node, const std::string& name)
 std::vector<DataRow> named(const store::View& view, const std::string& name);
 // Those of named() that are local and within reach, and have files that no upload would bring again.
 std::vector<DataRow> with_files(const store::View& view, const std::string& name);
+// The same for a clean path, and those inside it and around it.
+std::vector<DataRow> in_tree_of(const store::View& view, const std::string& path);
 // Whether some node has a share under this name, or no files at all, as with a socket.
 bool is_known_as_share(const store::View& view, const std::string& name);
 // Whether one of two clean paths is the other, or lies inside it.

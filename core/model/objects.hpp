@@ -163,8 +163,6 @@ struct Cluster {
   Backups backups{};
   Notifications notifications{};
   std::vector<InstalledPlugin> plugins{};  // sorted by name
-  // Rises when the cluster goes on without its former managers, as after a restore of a snapshot.
-  uint64_t lineage = 0;
   bool operator==(const Cluster&) const = default;
 };
 

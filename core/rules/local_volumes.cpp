@@ -30,7 +30,8 @@ constexpr std::string_view kProgramFolders[] = {
     "/usr/sbin/", "/usr/lib/", "/usr/local/bin/", "/usr/share/zoneinfo/"};
 // These do too, but a service may have a folder of its own below them.
 constexpr std::string_view kMachinePaths =
-    "/tmp /var/tmp /var/log /etc/hosts /etc/hostname /etc/resolv.conf /etc/machine-id";
+    "/tmp /var/tmp /var/log /etc/hosts /etc/hostname /etc/resolv.conf /etc/machine-id /etc/passwd "
+    "/etc/group";
 
 // Expands the template in a volume's name. Returns "" if the name depends on the task's id or node,
 // and so differs between the tasks of one replica. expand_hostname() is used for its low limit on a
@@ -103,6 +104,12 @@ bool must_stop_first(const ServiceSpec& spec, const IsLocal& is_local) {
 bool shares_volumes(const ServiceSpec& spec) {
   return spec.labels.contains(std::string(kVolumesLabel)) ? insists_on_sharing(spec)
                                                           : !runs_apart(spec);
+}
+
+bool stops_sharing(const ServiceSpec& before, const ServiceSpec* after) {
+  return shares_volumes(before) && !insists_on_sharing(before) &&
+         (!after ||
+          (after->labels.contains(std::string(kVolumesLabel)) && !shares_volumes(*after)));
 }
 
 bool insists_on_sharing(const ServiceSpec& spec) {

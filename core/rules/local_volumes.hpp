@@ -113,6 +113,10 @@ bool shares_volumes(const ServiceSpec& spec);
 // Whether it has the label skep.volumes=share. Its tasks then wait rather than use two copies of a volume.
 bool insists_on_sharing(const ServiceSpec& spec);
 
+// Whether replicas that have shared their data by default are now free of it. `after` is null if the service
+// was removed, and so may come back with a label.
+bool stops_sharing(const ServiceSpec& before, const ServiceSpec* after);
+
 // The volumes that the service would share: those that it mounts, that may be local, and whose names
 // contain no template.
 std::vector<std::string> shareable_volumes(const ServiceSpec& spec);

@@ -8,6 +8,7 @@
 #include <fmt/core.h>
 
 #include <algorithm>
+#include <array>
 
 #include "core/base/text.hpp"
 #include "core/rules/modes.hpp"
@@ -54,6 +55,26 @@ std::optional<std::pair<Need, Need>> contradiction_among(const Members& members)
   return std::nullopt;
 }
 
+// Whether no node can meet the constraints of all `members`: for certain, or as the nodes are labelled, although
+// each member has one.
+bool exclude_each_other(const store::View& view, const Members& members) {
+  std::map<std::set<std::string>, const model::TaskSpec*> kinds;
+  for (const PlacementGroup::Member& member : members)
+    kinds[constraints_of(*member.spec)] = &member.spec->task;
+  kinds.erase(std::set<std::string>());
+  if (kinds.size() < 2) return false;
+  const auto has_node = [&](const auto& wanted) {
+    return view.first<model::Node>([&](const model::Node& node) {
+      return std::ranges::all_of(wanted, [&](const auto& kind) {
+        return model::satisfies_constraints(node, *kind.second);
+      });
+    }) != nullptr;
+  };
+  return contradiction_among(members) ||
+         (!has_node(kinds) &&
+          std::ranges::all_of(kinds, [&](const auto& one) { return has_node(std::array{one}); }));
+}
+
 // The tags of the services that `tie` may bind. Paths inside each other are one tree.
 std::vector<std::string> tags_for(const Tie& tie) {
   if (!tie.is_bind()) return {store::tie_tag(tie)};
@@ -74,18 +95,30 @@ class GroupSearch {
   GroupSearch(const store::View& view, const model::ServiceSpec& first)
       : view_(view), first_(first) {}
 
+  // Constraints may also meet by way of several ties, as through a service that reads all of /srv.
   PlacementGroup run() {
-    add({view_.service_by_name(first_.name), &first_});
-    for (size_t next = 0; next < queue_.size(); ++next) {
-      const PlacementGroup::Member member = queue_[next];
-      for (const Tie& tie : model::ties_of(*member.spec)) follow(tie, member);
-      follow(model::network_tie(member.spec->name), member);
+    search();
+    if (queue_.size() > 2 && exclude_each_other(view_, queue_)) {
+      parts_by_constraints_ = true;
+      search();
     }
     if (group_.ties.empty()) return {};
     return std::move(group_);
   }
 
  private:
+  void search() {
+    group_ = {};
+    queue_.clear();
+    seen_.clear();
+    add({view_.service_by_name(first_.name), &first_});
+    for (size_t next = 0; next < queue_.size(); ++next) {
+      const PlacementGroup::Member member = queue_[next];
+      for (const Tie& tie : model::ties_of(*member.spec)) follow(tie, member);
+      follow(model::network_tie(member.spec->name), member);
+    }
+  }
+
   void add(const PlacementGroup::Member& member) {
     if (group_.members.emplace(member.spec->name, member).second) queue_.push_back(member);
   }
@@ -135,7 +168,7 @@ class GroupSearch {
       all.insert(own.begin(), own.end());
     }
     const model::ServiceSpec& from = *users.front().spec;
-    const bool is_contradictory = contradiction_among(users).has_value();
+    const bool is_contradictory = parts_by_constraints_ || exclude_each_other(view_, users);
     // Until the migration, no claim is written that would show where the others are.
     const bool may_be_inferred = data::is_migrated(view_) && nodes[from.name].size() <= 1;
     Members part;
@@ -198,6 +231,7 @@ class GroupSearch {
   PlacementGroup group_;
   Members queue_;
   std::set<Tie> seen_;
+  bool parts_by_constraints_ = false;
   std::map<std::string, std::set<std::string>> nonlocal_;  // by service; a cache
   std::map<std::string, std::map<std::string, std::set<model::NodeId>>> claimed_;  // a cache
 };

@@ -78,7 +78,7 @@ data::DataRow data_of_partner(const store::View& view, const model::Task& task,
   return nullptr;
 }
 
-// The only data of a bind's path, for a service that shares it and has never had its own; or null. A volume's
+// Data in the tree of a bind's path, if only one node has any, for a service that shares it; or null. A volume's
 // is found by its placement group.
 data::DataRow only_folder(const store::View& view, const model::Task& task, const std::string& path,
                           size_t& reads) {
@@ -86,9 +86,13 @@ data::DataRow only_folder(const store::View& view, const model::Task& task, cons
   const std::string name = model::data_name(path);
   if (!model::names_a_bind(path) || !service || !model::shares_volumes(*view.spec_of(*service)))
     return nullptr;
-  const std::vector<data::DataRow> rows = data::with_files(view, name);
+  const std::vector<data::DataRow> rows = data::in_tree_of(view, name);
   reads += rows.size();
-  return rows.size() == 1 && !data::is_known_as_share(view, name) ? rows.front() : nullptr;
+  const auto is_with_first = [&](const auto& row) { return row->node == rows.front()->node; };
+  return !rows.empty() && std::ranges::all_of(rows, is_with_first) &&
+                 !data::is_known_as_share(view, name)
+             ? rows.front()
+             : nullptr;
 }
 
 data::DataRow inherited_data(const store::View& view, const model::Task& task,

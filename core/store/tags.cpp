@@ -185,6 +185,8 @@ Tags tags_of(const View&, const model::VolumeClaim& claim) {
 Tags tags_of(const View&, const model::Data& data) {
   Tags tags = {name_tag(data.name), place_tag(data.node, data.name), data_node_tag(data.node),
                data_host_tag(data.hostname)};
+  for (const std::string& folder : model::folders_above({model::Tie::Kind::folder, data.name}))
+    tags.push_back(inner_tie_tag({model::Tie::Kind::folder, folder}));
   if (data.heir)  // the last tag finds all data with an heir
     tags.insert(tags.end(),
                 {data_node_tag(data.heir), heir_tag(data.heir, data.name), heir_tag({}, "")});

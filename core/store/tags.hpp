@@ -49,7 +49,7 @@ std::string port_tag(model::Port port);
 std::string fixed_address_tag(const std::string& network, const std::string& address);
 // Returns the index key for finding the services whose specs ask for this tie.
 std::string tie_tag(const model::Tie& tie);
-// Services with a tie of this kind to a path below that of `tie`.
+// Services with a tie of this kind to a path below that of `tie`, and the data of such paths.
 std::string inner_tie_tag(const model::Tie& tie);
 // These return the index keys for finding claims: all under a volume's name, those of the slots with one
 // number, or those on one body of data.

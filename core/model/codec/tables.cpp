@@ -165,7 +165,6 @@ void fields(auto& visit, Is<model::Cluster> auto& value) {
   SKEP_FIELD(https_keys);
   SKEP_FIELD(https_credentials);
   SKEP_FIELD(failing_sites);
-  SKEP_FIELD(lineage);
   SKEP_FIELD(backups);
   SKEP_FIELD(notifications);
   SKEP_FIELD(plugins);

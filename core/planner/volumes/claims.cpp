@@ -59,6 +59,15 @@ bool is_left_behind(const store::View& view, const Task& task, const std::string
          std::ranges::any_of(data::slot_volumes(view, task), is_elsewhere);
 }
 
+// Whether the task only runs on beside another replica's data, from the time when its service shared that.
+bool is_parted_from(const store::View& view, const Task& task, const model::Data& row) {
+  const store::Row<model::Service> service = view.service(task.service);
+  return model::stops_sharing(*view.spec_of(task),
+                              service ? view.spec_of(*service).get() : nullptr) &&
+         std::ranges::count(data::claims_on(view, row.id), task.service_name,
+                            &VolumeClaim::service) > 0;
+}
+
 // Creates or updates the VolumeClaim that records which node has `volume` for a slot. `users` are
 // the slot's started tasks that mount the volume. There must be at least one, and those that are
 // meant to keep running come first.
@@ -82,7 +91,8 @@ void update_claim(store::Draft& draft, const std::string& volume,
       data::slot_volumes(draft, task).size() >
           draft.spec_of(task)->task.container.mounts.size() + 2 * model::kImageVolumesMax)
     return;
-  if (record) data::claim(draft, task, volume, *record);
+  if (record && (before || !is_parted_from(draft, task, *record)))
+    data::claim(draft, task, volume, *record);
 }
 
 // A node still looks at the folders of a task that is told to stop, and once more after its end.

@@ -78,6 +78,9 @@ class VolumeRecords final : public Module {
       return;
     }
     const store::Row<model::ServiceSpec> last = change.after ? view.spec_of(*change.after) : before;
+    if (!before->task.container.mounts.empty() &&
+        model::stops_sharing(*before, change.after ? last.get() : nullptr))
+      parted_.push_back(before->name);
     if (!change.after ||
         (last != before &&
          (last->owner != before->owner ||
@@ -107,6 +110,8 @@ class VolumeRecords final : public Module {
     }
     for (const auto& [before, after] : std::exchange(changed_specs_, {}))
       data::follow_service(draft, *before, *after);
+    for (const std::string& service : std::exchange(parted_, {}))
+      data::part_replicas(draft, service);
     for (const auto& [id, seen] : std::exchange(due_, {}))
       data::follow_task(draft, *seen.task, seen.start, now);
     for (const Change<model::Node>& change : std::exchange(changed_nodes_, {})) {
@@ -143,6 +148,7 @@ class VolumeRecords final : public Module {
   DueSet<model::TaskId> budgeted_;
   std::set<model::TaskId> starting_;  // those of `budgeted_` that hadn't started before
   std::vector<Change<model::ServiceSpec>> changed_specs_;
+  std::vector<std::string> parted_;  // names of services
   std::vector<Change<model::Node>> changed_nodes_;
 };
 

@@ -76,7 +76,7 @@ asio::awaitable<Status> vet_spec(Context& context, const Request& request,
     const store::Row<model::ServiceSpec> stored = draft.spec_of(*draft.service(*id));
     SKEP_CO_TRY_ASSIGN(news, data::admit_mounts(draft, before, *stored, seen, ids));
   }
-  if (std::string why = data::why_together(draft, before, spec); !why.empty())
+  if (std::string why = data::note_on_replicas(draft, before, spec); !why.empty())
     warnings.push_back(spec.name + ": " + why);
   co_return co_await tell_of_volumes(context, std::move(news));
 }

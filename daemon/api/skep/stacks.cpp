@@ -225,7 +225,7 @@ Result<std::vector<model::VolumeNews>> admit_mounts(store::Draft& after, const A
     const auto news = data::admit_mounts(after, before, *stored, *asker.seen, ids);
     if (!news) return fail(news.error().within("service " + spec.name));
     all.insert(all.end(), news->begin(), news->end());
-    if (const std::string why = data::why_together(after, before, *stored); !why.empty())
+    if (const std::string why = data::note_on_replicas(after, before, *stored); !why.empty())
       warnings.push_back(spec.name + ": " + why);
   }
   return all;

@@ -76,7 +76,6 @@ inline model::Cluster cluster() {
                   "DNS key",     {"old"},      "relay"};
   c.https_credentials = {"A=b", "id", "key"};
   c.failing_sites = {"web"};
-  c.lineage = 7;
   c.backups = {3,        "/backups",           "{}",     {{1, 2}}, "@daily",
                "last=2", {{4}, {5}, {6}, {7}}, {{3, 4}}, "1MB",    {8}};
   c.backups.runs = {{{1}, {2}, "4f2a91c0", true, 3, "full"}};
