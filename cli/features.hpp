@@ -50,6 +50,8 @@ struct CliFeature {
   std::string_view ports_label{};
   // Prints what the user should know after a deploy. An error makes the deploy fail, without a rollback.
   Status (*after_deploy)(const cli::Daemon& daemon, const Deployed& deployed) = nullptr;
+  // Prints what an upgrade to a version with this feature level will change, before any node restarts.
+  Status (*before_upgrade)(const cli::Daemon& daemon, int64_t feature_level) = nullptr;
   const VolumeKeeper* volume_keeper = nullptr;
 };
 

@@ -147,8 +147,8 @@ skep net check
 
 # List the volumes of all nodes
 skep volume ls --all-nodes
-# Back up a database's volume, and stop the database meanwhile
-skep volume backup --stop data data.tar.zst
+# Save a volume as it is at one moment, with a short pause of its containers
+skep volume backup data data.tar.zst
 # Create a local volume on this node
 skep volume create data
 # Create a cluster volume on Ceph, which follows its task between nodes

@@ -33,6 +33,7 @@ struct CopyOptions {
   std::optional<std::string> node;
   bool stop = false;
   bool pause = false;
+  bool live = false;
   bool replace = false;
   bool no_copy = false;
 };
@@ -48,8 +49,8 @@ void warn_of_other_nodes(const VolumeSite& site, const CopyOptions& options) {
 Result<int> back_up_volume(const Daemon& daemon, const CopyOptions& options,
                            const Strings& arguments) {
   const std::string& path = arguments[1];
-  if (options.stop && options.pause)
-    return fail(ErrorKind::invalid, "--stop and --pause exclude each other");
+  if (options.stop + options.pause + options.live > 1)
+    return fail(ErrorKind::invalid, "--stop, --pause and --live exclude each other");
   if (path == "-" && is_terminal(STDOUT_FILENO))
     return fail(ErrorKind::invalid, "standard output is a terminal: name a file, or redirect it");
   std::optional<NewFile> file;
@@ -65,7 +66,10 @@ Result<int> back_up_volume(const Daemon& daemon, const CopyOptions& options,
   if (site.kind == VolumeSite::Kind::spare)
     std::fputs("WARNING: this is a spare copy or a standby copy, not the volume in use\n", stderr);
   warn_of_other_nodes(site, options);
-  std::string query = options.stop ? "users=stop" : options.pause ? "users=pause" : "users=warn";
+  std::string query = options.stop    ? "users=stop"
+                      : options.pause ? "users=pause"
+                      : options.live  ? "users=ignore"
+                                      : "users=warn";
   const VolumeLease::Wish wish{.purpose = "a backup", .stops_users = options.stop};
   SKEP_TRY_ASSIGN(const std::optional<VolumeLease> lease,
                   lease_for_copy(daemon, wish, site, query));
@@ -242,7 +246,9 @@ void add_volume_copy_commands(const Command& group, const Daemon& daemon) {
   const Command backup =
       add("backup", "VOLUME FILE|-", &back_up_volume, "Save a volume as a tar archive with zstd");
   backup.flag("--stop", options.stop, "Stop the containers that use it, and start them afterwards");
-  backup.flag("--pause", options.pause, "Pause the containers that use it meanwhile");
+  backup.flag("--pause", options.pause,
+              "Pause the containers that use it for the whole copy, not for at most 10 s");
+  backup.flag("--live", options.live, "Pause nothing, so the files may be from different moments");
   const Command restore =
       add("restore", "VOLUME FILE|-", &restore_volume, "Fill a volume from a backup");
   restore.flag("--stop", options.stop,

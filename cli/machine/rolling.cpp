@@ -273,6 +273,10 @@ Status upgrade_machines(const Daemon& selected, const Options& options, const St
   };
   upgrade.prepare = [&]() -> Status {
     SKEP_TRY(check_archives());  // again, for those that were downloaded
+    for (const CliFeature* feature : cli_features()) {
+      if (feature->before_upgrade)
+        SKEP_TRY(feature->before_upgrade(selected, archives.all().front().feature_level));
+    }
     const std::string path = options.snapshot.value_or(snapshot_name());
     if (flag_at(swarm, "/Spec/Orchestration/HoldFeatureLevel") && access(path.c_str(), F_OK) == 0) {
       say("This upgrade has begun earlier, so " + path + " stays as it is.");

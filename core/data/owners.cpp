@@ -93,6 +93,9 @@ bool is_still_mounted(const store::View& view, const model::ServiceMount& mount)
 }
 
 bool is_guarded(const store::View& view, const model::Data& data) {
+  const store::Row<model::Cluster> cluster = view.cluster();
+  if (cluster && std::ranges::count(cluster->backups.copies, data.id, &model::BackupCopy::data) > 0)
+    return true;
   return model::guards_data(data.labels) ||
          std::ranges::any_of(data.mounts, [&](const model::ServiceMount& mount) {
            return model::guards_data(labels_of(view, mount));

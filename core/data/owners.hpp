@@ -22,7 +22,7 @@ bool is_still_mounted(const store::View& view, const model::ServiceMount& mount)
 model::Labels labels_of(const model::ServiceSpec& spec, const model::ServiceMount& mount);
 // The same under the service's present spec. If the service was removed, the recorded ones.
 model::Labels labels_of(const store::View& view, const model::ServiceMount& mount);
-// Whether a label says that the data matters, so that a person must decide about its loss.
+// Whether a label or a copy in the last backup says that the data matters, so that a person must decide about its loss.
 bool is_guarded(const store::View& view, const model::Data& data);
 
 // The services whose next task could mount the data, whether or not they have ever run: all that name it,

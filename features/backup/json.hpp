@@ -97,6 +97,9 @@ void fields(auto& field, Is<Step> auto& value) {
   field("HasOldDump", value.has_old_dump);
   field("NeedsDump", value.needs_dump);
   field("OuterBind", value.outer_bind);
+  field("IsUnasked", value.is_unasked);
+  field("IsLeftover", value.is_leftover);
+  field("IsLost", value.is_lost);
 }
 
 void fields(auto& field, Is<Moment> auto& value) {
@@ -255,6 +258,7 @@ void fields(auto& field, Is<Coverage> auto& value) {
   field("CopiedAt", value.copied_at);
   field("Bytes", value.bytes);
   field("LackedRoom", value.lacked_room);
+  field("Unasked", value.is_unasked);
 }
 
 void fields(auto& field, Is<MergeRequest> auto& value) {
@@ -293,6 +297,7 @@ void fields(auto& field, Is<CaptureRequest> auto& value) {
   field("Method", value.method);
   field("Data", value.data);
   field("Epoch", value.epoch);
+  field("IsUnasked", value.is_unasked);
 }
 
 void fields(auto& field, Is<CaptureNote> auto& value) {
@@ -304,6 +309,7 @@ void fields(auto& field, Is<CaptureNote> auto& value) {
   field("Type", value.type);
   field("Driver", value.driver);
   field("Labels", value.labels);
+  field("IsBrief", value.is_brief);
 }
 
 // The words for the values of each enum, in their order.

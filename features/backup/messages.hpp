@@ -96,6 +96,7 @@ struct Coverage {
   model::WallTime copied_at{};  // of its newest copy; unset: it has none that the cluster remembers
   uint64_t bytes = 0;           // of that copy
   bool lacked_room = false;
+  bool is_unasked = false;  // see Holding
 };
 
 // --- restores
@@ -139,6 +140,7 @@ struct CaptureRequest {
   std::string outer_bind{};
   model::DataId data{};  // add: what the volume must be, as for a task; none: any
   uint64_t epoch = 0;
+  bool is_unasked = false;  // add: the pause must be brief
 };
 
 // One line that a node sends. It answers each request with any number of them, of which the last is
@@ -152,6 +154,7 @@ struct CaptureNote {
   Type type = Type::missing;  // add
   model::VolumeDriverConfig driver{};
   model::Labels labels{};
+  bool is_brief = false;  // add: the node will limit the pause, which that of skep 1.0 can't
 };
 
 }  // namespace skep::backup

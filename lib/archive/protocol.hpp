@@ -28,9 +28,10 @@
 //   capture   keeps the files of one moment in a spool (spool.hpp) in the folder ID, unless that is
 //             empty. It makes the first pass, and sends `room`. After a `commit` with the answer of
 //             `mapped` it makes the second, and sends `room` again. Then it answers each `data` with
-//             a tar, and `staged`. Without a spool, that tar has the files as they are then
+//             a tar, and `staged`. Without a spool, that tar has the files as they are then. If the
+//             `data` has `has_data`, the tar is compressed as by `pack`, but has no digest
 //
-// capture, check and unpack-plain use a tar without zstd, and so without a checksum.
+// Otherwise capture, like check and unpack-plain, uses a tar without zstd, and so without a checksum.
 // Every action ends by sending `done` or `failed`.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once

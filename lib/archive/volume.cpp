@@ -40,7 +40,7 @@ namespace {
 // libarchive's own zstd filter isn't used. It writes no checksum, and stops reading at the tar's
 // end, before the checksum. So damage would go unnoticed.
 //
-// A stream ends with the digest of its files, in a skippable frame, which other programs ignore.
+// The stream of `pack` ends with the digest of its files, in a skippable frame, which other programs ignore.
 // All calls block. One thread.
 // Compression has its own threads, so it overlaps with reading the disk and with sending.
 
@@ -49,9 +49,8 @@ class Compressor {
  public:
   Compressor();
   Status write(std::string_view bytes) { return compress(bytes, ZSTD_e_continue); }
-  // Ends the zstd stream, and appends `digest`, the checksum of the volume's files. Without this
-  // call, every reader sees a truncated stream.
-  Status finish(uint64_t digest);
+  // Ends the zstd stream. Without this call, every reader sees a truncated stream.
+  Status finish() { return compress({}, ZSTD_e_end); }
 
  private:
   Status compress(std::string_view bytes, ZSTD_EndDirective step);
@@ -143,11 +142,6 @@ Status Compressor::compress(std::string_view bytes, ZSTD_EndDirective step) {
   }
 }
 
-Status Compressor::finish(uint64_t digest) {
-  SKEP_TRY(compress({}, ZSTD_e_end));
-  return send_message({Kind::data}, digest_frame(digest));
-}
-
 Result<std::string_view> Decompressor::read() {
   ZSTD_outBuffer out{output_.data(), output_.size(), 0};
   while (out.pos == 0) {
@@ -221,7 +215,10 @@ struct Volume : Tree {
 class Scan {
  public:
   Status run(const Volume& volume, const ReadOptions& options, const Sink& sink) {
-    SKEP_TRY(volume.read(options, [&](const Entry& entry) { return add(entry, sink); }));
+    return run([&](const Sink& take) { return volume.read(options, take); }, sink);
+  }
+  Status run(const Source& source, const Sink& sink) {
+    SKEP_TRY(source([&](const Entry& entry) { return add(entry, sink); }));
     return send_message(progress_);
   }
 
@@ -276,12 +273,17 @@ class Scan {
   uint64_t digest_ = 0;
 };
 
-Status pack(const Volume& volume) {
+Status pack_compressed(const Source& source) {
   Compressor output;
-  Scan scan;
   SKEP_TRY(write_tar([&](std::string_view bytes) { return output.write(bytes); }, Detail::exact,
-                     [&](const Sink& sink) { return scan.run(volume, {}, sink); }));
-  return output.finish(scan.digest());
+                     source));
+  return output.finish();
+}
+
+Status pack(const Volume& volume) {
+  Scan scan;
+  SKEP_TRY(pack_compressed([&](const Sink& sink) { return scan.run(volume, {}, sink); }));
+  return send_message({Kind::data}, digest_frame(scan.digest()));
 }
 
 // Sends full messages, because each costs skepd two timers, whatever its size.
@@ -336,10 +338,14 @@ Status capture(Volume& volume, Spool& spool) {
                                           : std::optional(std::set(mapped.begin(), mapped.end())));
   SKEP_TRY_ASSIGN(const bool is_spooled, make_pass(volume, spool, size.bytes()));
   if (is_spooled) SKEP_TRY(leave(volume));
-  while (receive_message(Kind::data)) {
-    SKEP_TRY(pack_plain([&](const Sink& sink) {
-      return is_spooled ? spool.replay(sink) : Scan().run(volume, {}, sink);
-    }));
+  const Source replay = [&](const Sink& sink) { return spool.replay(sink); };
+  const Source scanned = [&](const Sink& sink) {
+    return is_spooled ? Scan().run(replay, sink) : Scan().run(volume, {}, sink);
+  };
+  for (Head request; receive_message(Kind::data, &request);) {
+    // Only a compressed stream needs reports of progress: its reader can't count the files' bytes.
+    SKEP_TRY(request.has_data ? pack_compressed(scanned)
+                              : pack_plain(is_spooled ? replay : scanned));
     SKEP_TRY(send_message({Kind::staged}));
   }
   return {};

@@ -335,6 +335,7 @@ class BackupScript {
       for (const backup::Step& step : moment.steps) {
         model::append_item(line, " + ", text_of({step.reader, step.item.name}));
         line += " " + std::string(backup::kMethodNames[static_cast<size_t>(step.item.method)]);
+        if (step.is_unasked) line += " briefly";
         if (step.is_mounted_anew) line += " mounted anew";
         for (const backup::Command& command : step.commands) line += " after " + command.text;
       }

@@ -4,6 +4,9 @@
 // after any other copy. Once the staging copies are complete, the records go: the upload then keeps
 // no volume from being used, moved or removed. A snapshot, if the driver has them, takes the place of a
 // staging copy.
+//
+// A brief pause is ended by a coroutine of its own, so the limit holds whatever the disk, a driver or the
+// client is waiting for.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <list>
@@ -11,6 +14,7 @@
 #include "core/rules/local_volumes.hpp"
 #include "daemon/agent/copies/node_copies.hpp"
 #include "daemon/agent/errors.hpp"
+#include "daemon/base/async/spawn.hpp"
 
 namespace skep::agent {
 namespace {
@@ -20,12 +24,17 @@ constexpr size_t kCapturedVolumesMax = 512;
 // How long the client may take nothing. An upload over a slow link stalls for minutes at a time.
 constexpr std::chrono::minutes kStallWhilePaused{15};
 constexpr std::chrono::minutes kStallWhileRunning = std::chrono::hours(24);
+// Leaves half a second of the promised ten for resuming the containers.
+constexpr std::chrono::milliseconds kBriefPauseMax{9500};
 
 }  // namespace
 
 class NodeCopies::Capture final : public VolumeCapture {
  public:
-  explicit Capture(NodeCopies& copies) : copies_(copies), node_(copies.node_) {}
+  enum class Format : uint8_t { tar, tar_zstd };
+
+  Capture(NodeCopies& copies, Format format)
+      : copies_(copies), node_(copies.node_), format_(format) {}
 
   asio::awaitable<Result<CapturedVolume>> add(VolumeCopy copy) override {
     if (is_taken_) co_return fail(ErrorKind::invalid, "the capture is already taken");
@@ -44,7 +53,12 @@ class NodeCopies::Capture final : public VolumeCapture {
     if (std::exchange(is_taken_, true))
       co_return fail(ErrorKind::invalid, "the capture is already taken");
     Status taken = co_await suspend();
+    const auto is_brief = [](const Part& one) {
+      return one.copy.users == VolumeUsers::pause_briefly;
+    };
+    if (taken && std::ranges::any_of(parts_, is_brief)) limiter_.start(limit_pause());
     if (taken) taken = co_await complete_copies();
+    if (overrun_) taken = fail(*overrun_);
     if (!taken) {
       co_await end();
       co_return fail(taken.error());
@@ -58,11 +72,13 @@ class NodeCopies::Capture final : public VolumeCapture {
   }
 
   asio::awaitable<Status> send(std::string name) override {
+    if (overrun_) co_return fail(*overrun_);
     const auto part =
         std::ranges::find_if(parts_, [&](const Part& one) { return one.copy.volume.name == name; });
     if (!is_taken_ || part == parts_.end() || (!part->is_staged && !part->record))
       co_return fail(ErrorKind::invalid, "volume " + name + " can't be sent now");
-    const archiver::Head request{archiver::Kind::data};
+    const archiver::Head request{.kind = archiver::Kind::data,
+                                 .has_data = format_ == Format::tar_zstd};
     const ArchiveProcess::Patience patience{
         ArchiveProcess::kStepMax, holds_containers_ ? kStallWhilePaused : kStallWhileRunning};
     Status sent;
@@ -71,6 +87,7 @@ class NodeCopies::Capture final : public VolumeCapture {
     if (sent) sent = co_await part->process.send_to(part->copy, archiver::Kind::staged, patience);
     if (sent && part->snapshot) sent = co_await copies_.check_snapshot(*part->snapshot);
     part->is_read = true;
+    if (overrun_) co_return fail(*overrun_);
     const Status resumed = co_await resume_if_done();
     co_return sent ? resumed : sent;
   }
@@ -130,7 +147,7 @@ class NodeCopies::Capture final : public VolumeCapture {
         return part.copy.progress(size);
       };
       SKEP_CO_TRY(co_await copies_.send_files(counting, measure));
-      found.is_staged = part.is_ready = true;
+      found.is_staged = part.is_staged = part.is_ready = true;
       co_return found;
     }
     const std::string spool = part.is_live() ? "" : node_.options.data_dir;
@@ -140,7 +157,7 @@ class NodeCopies::Capture final : public VolumeCapture {
     const ArchiveProcess::Patience patience{ArchiveProcess::kFlushMax, ArchiveProcess::kStepMax};
     SKEP_CO_TRY(co_await part.process.send_to(part.copy, archiver::Kind::room, patience));
     found.bytes = part.process.head().bytes;
-    found.is_staged = part.process.head().has_data;
+    found.is_staged = part.is_staged = part.process.head().has_data;
     part.is_ready = true;
     co_return found;
   }
@@ -158,7 +175,9 @@ class NodeCopies::Capture final : public VolumeCapture {
 
   // A paused container can't stop cleanly, so those to stop come first.
   asio::awaitable<Status> suspend() {
-    for (const VolumeUsers users : {VolumeUsers::stop, VolumeUsers::pause}) {
+    for (const VolumeUsers users :
+         {VolumeUsers::stop, VolumeUsers::pause, VolumeUsers::pause_briefly}) {
+      if (users == VolumeUsers::pause) paused_at_ = base::mono_time();
       for (Part& part : parts_) {
         if (part.copy.users != users) continue;
         holds_containers_ = true;
@@ -168,6 +187,29 @@ class NodeCopies::Capture final : public VolumeCapture {
     }
     suspended_at_ = node_.options.clock();
     co_return Status();
+  }
+
+  // Lets the containers run once the time of a brief pause is up. If none was waiting, the copy goes on, and
+  // fails only if one starts before its end.
+  asio::awaitable<void> limit_pause() {
+    const base::MonoTime limit = paused_at_ + kBriefPauseMax;
+    while (holds_containers_ && base::mono_time() < limit)
+      co_await resuming_.changed_within(limit - base::mono_time());
+    if (!holds_containers_) co_return;
+    const auto holds_any = [](const Part& one) {
+      return !one.record->paused.empty() || !one.record->stopped.empty();
+    };
+    const auto lacks_room = [](const Part& one) { return !one.is_live() && !one.is_staged; };
+    if (std::ranges::any_of(parts_, holds_any)) {
+      overrun_ = Error{ErrorKind::too_large,
+                       std::string(std::ranges::any_of(parts_, lacks_room)
+                                       ? "its node has no room for a staging copy, so "
+                                       : "") +
+                           "its containers would have to pause for over 10 s"};
+    }
+    warn_on_error(co_await let_go());
+    if (!overrun_) co_return;
+    for (Part& part : parts_) co_await part.process.end();
   }
 
   asio::awaitable<Status> complete_copies() {
@@ -187,7 +229,6 @@ class NodeCopies::Capture final : public VolumeCapture {
       if (part.has_snapshots) {
         SKEP_CO_TRY_ASSIGN(part.snapshot, co_await copies_.take_snapshot(part.record->volume,
                                                                          part.record->holder));
-        part.is_staged = true;
         continue;
       }
       SKEP_CO_TRY(co_await part.process.send(commit, mapped));
@@ -219,8 +260,15 @@ class NodeCopies::Capture final : public VolumeCapture {
 
   // Comes before the cleanup, which waits for drivers and for the disk.
   asio::awaitable<Status> resume() {
+    if (!std::exchange(holds_containers_, false)) co_return Status();
+    resuming_.notify();
+    co_await limiter_.done();
+    co_return co_await let_go();
+  }
+
+  // May be repeated.
+  asio::awaitable<Status> let_go() {
     Status all;
-    if (!std::exchange(holds_containers_, false)) co_return all;
     for (const Part& part : parts_) node_.volumes.unreserve(part.record->volume);
     for (Part& part : parts_) {
       if (const Status one = co_await copies_.resume_users(*part.record); !one) all = one;
@@ -230,14 +278,35 @@ class NodeCopies::Capture final : public VolumeCapture {
 
   NodeCopies& copies_;
   NodeContext& node_;
+  const Format format_;
   std::list<Part> parts_;
   model::WallTime suspended_at_;
+  base::MonoTime paused_at_;
+  std::optional<Error> overrun_;  // a brief pause has ended before the copy
+  async::Signal resuming_{node_.loop};
+  async::CoroutineGroup limiter_{node_.loop};  // runs only while `holds_containers_`
   bool is_taken_ = false;
   bool holds_containers_ = false;
 };
 
 std::unique_ptr<VolumeCapture> NodeCopies::capture() {
-  return std::make_unique<Capture>(*this);
+  return std::make_unique<Capture>(*this, Capture::Format::tar);
+}
+
+asio::awaitable<Status> NodeCopies::read_in_use(VolumeCopy copy) {
+  Capture capture(*this, Capture::Format::tar_zstd);
+  const auto read = [&]() -> asio::awaitable<Status> {
+    SKEP_CO_TRY_ASSIGN(const CapturedVolume found, co_await capture.add(copy));
+    if (found.type == CapturedVolume::Type::missing || found.type == CapturedVolume::Type::special)
+      co_return fail(ErrorKind::not_found, "no folder or file is there");
+    SKEP_CO_TRY(co_await capture.take());
+    co_return co_await capture.send(copy.volume.name);
+  };
+  const Status done = co_await async::catching(read());
+  co_await capture.end();
+  if (done || done.error().kind != ErrorKind::too_large) co_return done;
+  co_return fail(ErrorKind::too_large,
+                 done.error().message + "; allow that with --pause, or choose --stop or --live");
 }
 
 }  // namespace skep::agent

@@ -54,7 +54,7 @@ const std::string kOriginMark = "skep.restored";
 const char* objection(VolumeUsers rule, const Container& user) {
   switch (rule) {
     case VolumeUsers::ignore:
-    case VolumeUsers::warn:
+    case VolumeUsers::pause_briefly:
     case VolumeUsers::pause:
       break;
     case VolumeUsers::refuse_standalone:
@@ -124,6 +124,12 @@ asio::awaitable<Status> NodeCopies::end_copy(CopyRecord& record) {
 
 asio::awaitable<Status> NodeCopies::run(VolumeCopy copy) {
   const std::string name = copy.volume.name;
+  const auto runs = [](const auto& user) { return user->state == ContainerState::running; };
+  if (copy.users == VolumeUsers::pause_briefly && copy.action == VolumeCopy::Action::backup &&
+      std::ranges::any_of(users_of(name), runs)) {
+    const Status captured = co_await read_in_use(std::move(copy));
+    co_return captured ? captured : fail(captured.error().within("volume " + name));
+  }
   SKEP_CO_TRY_ASSIGN(CopyRecord* const record, co_await begin_copy(copy, kVolumeCopiesMax));
   if (excludes_users(copy.users)) node_.volumes.reserve(name, record->holder);
   const bool reads =
@@ -221,11 +227,13 @@ asio::awaitable<Status> NodeCopies::read(const VolumeCopy& copy, CopyRecord& rec
     SKEP_CO_TRY(node_.volumes.find(record.volume));  // mounting would make it
   }
   SKEP_CO_TRY_ASSIGN(const std::string path, co_await mount_for(copy, record, Access::read));
-  bool has_snapshots = copy.action == VolumeCopy::Action::backup &&
-                       (copy.users == VolumeUsers::warn || copy.users == VolumeUsers::pause);
+  const bool is_backup = copy.action == VolumeCopy::Action::backup;
+  bool has_snapshots =
+      is_backup && copy.users != VolumeUsers::stop && copy.users != VolumeUsers::refuse;
   if (has_snapshots) has_snapshots = co_await try_snapshot(record);
-  if (!has_snapshots || copy.users == VolumeUsers::pause)
-    SKEP_CO_TRY(co_await suspend_users(copy, record));
+  // No container ran when a backup with `pause_briefly` came here. One that starts is not kept waiting.
+  const bool is_brief = copy.users == VolumeUsers::pause_briefly;
+  if (!is_brief) SKEP_CO_TRY(co_await suspend_users(copy, record));
   const model::WallTime since = node_.options.clock();
   if (has_snapshots) {
     SKEP_CO_TRY_ASSIGN(snapshot, co_await take_snapshot(record.volume, record.holder));
@@ -233,7 +241,10 @@ asio::awaitable<Status> NodeCopies::read(const VolumeCopy& copy, CopyRecord& rec
     const char* action = copy.action == VolumeCopy::Action::measure ? "measure" : "pack";
     SKEP_CO_TRY(co_await send_files(copy, command(action, record, path)));
   }
-  co_return excludes_users(copy.users) ? check_unused(record.volume, since) : Status();
+  const Status unused = check_unused(record.volume, since);
+  if (!unused && is_brief && is_backup && !has_snapshots)
+    co_return fail(ErrorKind::conflict, unused.error().message + "; try again, or use --pause");
+  co_return excludes_users(copy.users) ? unused : Status();
 }
 
 asio::awaitable<Status> NodeCopies::send_files(const VolumeCopy& copy,
@@ -408,7 +419,6 @@ std::vector<std::shared_ptr<const Container>> NodeCopies::users_of(
 
 asio::awaitable<Status> NodeCopies::suspend_users(const VolumeCopy& copy, CopyRecord& record) {
   std::set<std::string> ids;
-  std::string names;
   for (const auto& user : users_of(record.volume)) {
     const bool paused = user->state == ContainerState::paused;
     if (!paused && user->state != ContainerState::running) continue;
@@ -416,17 +426,11 @@ asio::awaitable<Status> NodeCopies::suspend_users(const VolumeCopy& copy, CopyRe
       co_return fail(ErrorKind::conflict, "it is in use by " + user->name + why);
     if (paused && copy.users != VolumeUsers::stop) continue;
     ids.insert(user->id);
-    model::append_item(names, ", ", user->name);
   }
   if (ids.empty() || copy.users == VolumeUsers::ignore ||
       copy.users == VolumeUsers::refuse_standalone)
     co_return Status();
-  if (copy.users == VolumeUsers::warn) {
-    co_await copy.warning("the volume is in use by " + names +
-                          ", so the backup may be inconsistent: use --stop or --pause");
-    co_return Status();
-  }
-  (copy.users == VolumeUsers::pause ? record.paused : record.stopped) = ids;
+  (copy.users == VolumeUsers::stop ? record.stopped : record.paused) = ids;
   SKEP_CO_TRY(co_await save(record));
   for (const std::string& id : record.paused) SKEP_CO_TRY(co_await set_paused(id, /*paused=*/true));
   for (const std::string& id : record.stopped)

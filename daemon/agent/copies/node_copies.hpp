@@ -100,6 +100,8 @@ class NodeCopies final : public VolumeCopies {
   // The arguments of skep-archive for `action` on the volume that is mounted at `path`.
   std::vector<std::string> command(const char* action, const CopyRecord& record,
                                    const std::string& path) const;
+  // Backs up a volume whose containers run, through a capture of it alone. This is in capture.cpp.
+  asio::awaitable<Status> read_in_use(VolumeCopy copy);
   // If the volume has snapshots, may set `snapshot` instead of reading.
   asio::awaitable<Status> read(const VolumeCopy& copy, CopyRecord& record,
                                std::optional<BackupSnapshot>& snapshot);
@@ -119,7 +121,7 @@ class NodeCopies final : public VolumeCopies {
   // The containers that mount the volume, whether or not they run.
   std::vector<std::shared_ptr<const Container>> users_of(const std::string& volume) const;
   // Deals with running containers that use the volume, before a backup or restore. Depending on
-  // `copy.users`, it pauses them, stops them, only warns, or fails with `conflict`.
+  // `copy.users`, it pauses them, stops them, leaves them alone, or fails with `conflict`.
   asio::awaitable<Status> suspend_users(const VolumeCopy& copy, CopyRecord& record);
   // Fails if a container with this volume is running, or has run after `since`. Reserving the
   // volume for a backup or restore doesn't rule that out, because a container may have mounted the

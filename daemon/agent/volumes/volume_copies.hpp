@@ -27,7 +27,7 @@ struct VolumeSize {
 // `pause` and `stop`, no other container can mount it meanwhile.
 enum class VolumeUsers : uint8_t {
   ignore,
-  warn,
+  pause_briefly,      // for at most 10 s; a backup that needs longer fails with too_large
   refuse_standalone,  // fails if a standalone container uses the volume; tasks may run
   refuse,
   pause,
@@ -44,7 +44,7 @@ struct VolumeCopy {
   Action action = Action::backup;
   VolumeSpec volume;  // a restore creates it if it is missing
   std::string lease;  // for a cluster volume: the id of the volume lease that has attached it here
-  VolumeUsers users = VolumeUsers::warn;
+  VolumeUsers users = VolumeUsers::pause_briefly;
   bool plain = false;    // the archive of a restore isn't compressed, as a capture's isn't
   bool is_file = false;  // the path of a bind that a restore finds missing is to be a file
   // A folder above the bind's path that a container may have written to. No link below it is followed.
@@ -91,7 +91,8 @@ class VolumeCapture {
   // and later. A name that is missing or special isn't added. Errors: as VolumeCopies::run().
   virtual boost::asio::awaitable<Result<CapturedVolume>> add(VolumeCopy copy) = 0;
   // Pauses or stops the containers, and completes the staging copies. Returns true if those have all
-  // files; the containers then run again. Otherwise they wait until all volumes are sent.
+  // files; the containers then run again. Otherwise they wait until all volumes are sent. If one volume
+  // has `pause_briefly`, its limit holds for all, here and in send().
   virtual boost::asio::awaitable<Result<bool>> take() = 0;
   // Sends the volume `name` as a tar. May be repeated, except for a volume without a staging copy
   // whose containers have resumed. Errors: invalid if it can't be sent now.

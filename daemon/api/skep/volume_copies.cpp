@@ -5,7 +5,8 @@
 //   POST /restore?users=&lease=&replace=&like=&bytes=&files=&filled-from=   extracts the body
 //   POST /check                  runs only the initial checks of /restore, with the same query
 //
-// `users` says what to do about containers that mount the volume. `lease` is a volume lease's id.
+// `users` says what to do about containers that mount the volume. `warn` asks for a brief pause, in place of
+// which a node of skep 1.0 warns. `lease` is a volume lease's id.
 // NAME may be the escaped path of a bind; a restore takes it for a file if `file=1`. With `plain=1`,
 // the archive of a restore is a tar without zstd. `outer` is VolumeCopy::outer_bind.
 // `like` is the JSON with which to create a volume that is missing. With `planned=1`, the managers
@@ -40,7 +41,7 @@ Result<agent::VolumeCopy> asked_copy(CopyAction action, const Request& request,
   using enum agent::VolumeUsers;
   std::map<std::string_view, agent::VolumeUsers> rules = {{"refuse", refuse}, {"stop", stop}};
   if (action == CopyAction::measure || action == CopyAction::backup)
-    rules.insert({{"ignore", ignore}, {"warn", warn}, {"pause", pause}});
+    rules.insert({{"ignore", ignore}, {"warn", pause_briefly}, {"pause", pause}});
   const auto rule = rules.find(request.query_value("users"));
   if (rule == rules.end()) return fail(ErrorKind::invalid, "query users: unknown or missing");
   agent::VolumeCopy copy;

@@ -9,6 +9,8 @@
 #include "cli/output/terminal.hpp"
 #include "cli/values.hpp"
 #include "core/base/text.hpp"
+#include "core/model/feature_level.hpp"
+#include "core/rules/local_volumes.hpp"
 #include "features/backup/cli/request.hpp"
 #include "features/backup/json.hpp"
 
@@ -21,6 +23,45 @@ Result<std::vector<Coverage>> read_coverage(const Daemon& daemon) {
   return daemon.get(kBackupsPath + "/volumes").and_then(&decode<std::vector<Coverage>>);
 }
 
+Result<cli::VolumeRead> measure(const Daemon& daemon, model::NodeId node, const std::string& name) {
+  const cli::VolumeSite site{daemon.on_node(node.str()), "", "", name};
+  return cli::read_volume(
+      site, "measure?users=ignore", [](std::string_view) { return Status(); }, [](uint64_t) {});
+}
+
+// Says how much data the backups gain when the cluster reaches `feature_level`. The managers may be those of
+// skep 1.0, which tell less than saves_unasked() needs, so this may count a share too.
+Status tell_growth(const Daemon& daemon, int64_t feature_level) {
+  constexpr auto kLevel = static_cast<int64_t>(model::FeatureLevel::safe_defaults);
+  SKEP_TRY_ASSIGN(const Json swarm, daemon.get("/swarm"));
+  if (feature_level < kLevel || cli::integer_at(swarm, "/FeatureLevel") >= kLevel) return {};
+  SKEP_TRY_ASSIGN(const Settings settings, read_settings(daemon));
+  if (!settings.is_on) return {};
+  SKEP_TRY_ASSIGN(const std::vector<Coverage> volumes, read_coverage(daemon));
+  Strings lines;
+  uint64_t now = 0, more = 0;
+  for (const Coverage& one : volumes) {
+    now += one.bytes;
+    if (one.kind != Item::Kind::local || one.method != Method::none || one.is_lost ||
+        (model::names_a_bind(one.name) &&
+         (!model::is_data_path(one.name) || is_machines_own(one.name))))
+      continue;
+    const Result<cli::VolumeRead> size = measure(daemon, one.node, one.name);
+    if (size) more += size->bytes;
+    lines.push_back(
+        "  " + Item{.name = one.name, .hostname = one.hostname}.title() + ": " +
+        (size ? cli::format_decimal_bytes(size->bytes) : "not counted: " + size.error().message));
+  }
+  if (lines.empty()) return {};
+  say("Once the upgrade is finished, backups also save the local data that has no label. That adds "
+      "about " +
+      cli::format_decimal_bytes(more) + " to the present " + cli::format_decimal_bytes(now) +
+      ", before compression:");
+  for (const std::string& line : lines) say(line);
+  say("To leave a service's data out, give it the label skep.backup=off.");
+  return {};
+}
+
 // Warns of each moment whose node has no room for its staging copy. A node that doesn't answer is
 // reported by the backup itself.
 Status warn_of_long_pauses(const Daemon& daemon) {
@@ -31,9 +72,7 @@ Status warn_of_long_pauses(const Daemon& daemon) {
     const Step* first = nullptr;
     for (const Step& step : moment.steps) {
       if (!step.reader || !step.obstacle.empty() || moment.services.empty()) continue;
-      const cli::VolumeSite site{daemon.on_node(step.reader.str()), "", "", step.item.name};
-      const auto size = cli::read_volume(
-          site, "measure?users=ignore", [](std::string_view) { return Status(); }, [](uint64_t) {});
+      const auto size = measure(daemon, step.reader, step.item.name);
       if (size) bytes += size->bytes;
       if (size && !first) first = &step;
     }
@@ -41,8 +80,12 @@ Status warn_of_long_pauses(const Daemon& daemon) {
     const Result<Json> room = daemon.on_node(first->reader.str()).get(kBackupsPath + "/room");
     const auto free = static_cast<uint64_t>(room ? cli::integer_at(*room, "/Bytes") : INT64_MAX);
     if (bytes <= free) continue;
-    say("WARNING: a backup may pause " + model::join(moment.services, ", ") +
-            " for the whole upload: the staging copy of " + first->item.title() + " needs " +
+    const std::string services = model::join(moment.services, ", ");
+    say("WARNING: a backup may " +
+            (std::ranges::all_of(moment.steps, &Step::is_unasked)
+                 ? "leave out the data of " + services
+                 : "pause " + services + " for the whole upload") +
+            ": the staging copy of " + first->item.title() + " needs " +
             cli::format_decimal_bytes(bytes) + ", and the node can spare " +
             cli::format_decimal_bytes(free),
         stderr);
@@ -165,7 +208,7 @@ Status warn_of_unrecorded(const Daemon& daemon, const std::vector<Coverage>& vol
       const std::string name = cli::text_at(volume, "/Name");
       const auto is_known = [&](const Coverage& one) {
         return one.name == name && (!one.node || one.node.str() == id) &&
-               one.method != Method::none;
+               one.method != Method::none && !one.is_unasked;
       };
       if (std::ranges::any_of(volumes, is_known) ||
           cli::volume_kind(volume) == cli::VolumeSite::Kind::spare)
@@ -189,6 +232,7 @@ Result<int> list_volumes(const Daemon& daemon) {
     const std::string method = cli::text_at(row, "/Method");
     row["Services"] = model::join(one.services, ",");
     if (one.method == Method::none) row["Method"] = "not saved: it has no label skep.backup";
+    if (one.is_unasked) row["Method"] = "pause, at most 10 s";
     if (one.has_command) row["Method"] = method + ", after a command";
     if (one.is_lost) row["Method"] = "lost";
     row["CopiedAt"] = one.copied_at ? second_text(one.copied_at) : "";
@@ -205,6 +249,7 @@ Result<int> list_volumes(const Daemon& daemon) {
   if (!measured && measured.error().kind == ErrorKind::denied) return 0;
   SKEP_TRY(measured);
   SKEP_TRY(warn_of_unrecorded(daemon, volumes));
+  SKEP_TRY(tell_growth(daemon, static_cast<int64_t>(model::FeatureLevel::safe_defaults)));
   return 0;
 }
 
@@ -301,6 +346,7 @@ skep backup off
 
 }  // namespace
 
-constinit const CliFeature kCli = {.add_commands = &add_backup_commands, .examples = kExamples};
+constinit const CliFeature kCli = {
+    .add_commands = &add_backup_commands, .examples = kExamples, .before_upgrade = &tell_growth};
 
 }  // namespace skep::backup

@@ -35,7 +35,8 @@ Result<agent::VolumeCopy> copy_for(const CaptureRequest& request, api::Exchange&
   copy.volume.name = request.name;
   copy.lease = request.lease;
   copy.outer_bind = request.outer_bind;
-  copy.users = request.method == Method::stop    ? agent::VolumeUsers::stop
+  copy.users = request.is_unasked                ? agent::VolumeUsers::pause_briefly
+               : request.method == Method::stop  ? agent::VolumeUsers::stop
                : request.method == Method::pause ? agent::VolumeUsers::pause
                                                  : agent::VolumeUsers::ignore;
   copy.data = [&](std::string piece) {
@@ -86,7 +87,8 @@ asio::awaitable<Result<CaptureNote>> answer(const agent::Volumes& volumes,
               .is_staged = found.is_staged,
               .type = static_cast<CaptureNote::Type>(found.type),
               .driver = {found.settings.driver, found.settings.options},
-              .labels = found.settings.labels};
+              .labels = found.settings.labels,
+              .is_brief = request.is_unasked};
       break;
     }
     case CaptureRequest::Op::take: {
@@ -116,6 +118,8 @@ asio::awaitable<Status> serve_capture(const agent::Volumes& volumes, agent::Volu
     // After a stalled write, the connection may be in the middle of a frame.
     if (!done && done.error().kind == ErrorKind::cancelled) break;
     CaptureNote note = done ? *done : CaptureNote{.error = done.error().message};
+    if (!done && done.error().kind == ErrorKind::too_large)
+      note.error += "; allow that with the label skep.backup=pause, or choose live, exec: or off";
     note.done = true;
     const std::optional<bool> sent = co_await async::within(limit, send_note(exchange, note));
     if (!sent.value_or(false)) break;

@@ -68,7 +68,7 @@ Result<api::List> select_coverage(const store::View& store, const api::Request&)
     return encode_text(Coverage{item.name, item.kind, item.node, item.hostname, item.services(),
                                 item.method, std::ranges::any_of(item.mounts, has_command),
                                 is_uncovered(store, holding), holding.is_lost, copy.time,
-                                copy.bytes, copy.lacked_room});
+                                copy.bytes, copy.lacked_room, holding.is_unasked});
   });
 }
 

@@ -96,8 +96,28 @@ struct Reading {
   std::optional<cli::VolumeLease> lease{};
   uint64_t bytes = 0;
   Copy copy{};
-  bool is_ready = false;  // its first pass is done, and nothing has failed
+  bool is_staged = false;
+  bool limits_pause = false;  // its node does
+  bool is_ready = false;      // its first pass is done, and nothing has failed
 };
+
+// Fails if a volume that no label asks for could keep containers waiting for long. A node limits its own
+// pauses, but not the stop of a task.
+Status check_is_brief(const std::list<Reading>& readings) {
+  const bool stops = std::ranges::any_of(
+      readings, [](const Reading& one) { return one.step.item.method == Method::stop; });
+  for (const Reading& one : readings) {
+    if (!one.is_ready || !one.step.is_unasked) continue;
+    if (!one.limits_pause)
+      return fail(ErrorKind::precondition,
+                  "its node can't limit a pause; upgrade it, or set the label skep.backup");
+    if (stops && !one.is_staged)
+      return fail(
+          ErrorKind::exhausted,
+          "its node has no room for a staging copy; free some, or set the label skep.backup");
+  }
+  return {};
+}
 
 class BackupRun {
  public:
@@ -240,7 +260,8 @@ class BackupRun {
                                    item.method,
                                    step.outer_bind,
                                    step.may_be_absent ? model::DataId() : item.data,
-                                   step.epoch};
+                                   step.epoch,
+                                   step.is_unasked};
       SKEP_TRY_ASSIGN(found, reading.capture->add(request, item.title()));
     }
     if (found.type == CaptureNote::Type::missing || found.type == CaptureNote::Type::special) {
@@ -253,6 +274,8 @@ class BackupRun {
     note_settings(found.driver, found.labels, reading.copy);
     reading.copy.is_file = found.type == CaptureNote::Type::file;
     reading.bytes = found.bytes;
+    reading.is_staged = found.is_staged;
+    reading.limits_pause = found.is_brief;
     reading.copy.lacked_room = item.method != Method::live && !found.is_staged;
     reading.is_ready = true;
     return {};
@@ -354,11 +377,13 @@ class BackupRun {
   // Takes the moment, and uploads the readings that are ready. An error is one of the whole moment.
   Status take_and_upload(const Moment& moment, std::list<Reading>& readings,
                          std::optional<Clock::time_point> stopped_since) {
+    SKEP_TRY(check_is_brief(readings));
+    const bool is_brief = std::ranges::any_of(readings, &Reading::limits_pause);
     const auto lacks_room = [](const Reading& one) { return one.is_ready && one.copy.lacked_room; };
     const std::string long_pause = "WARNING: the node has no room for a staging copy of " +
                                    moment.steps[0].item.title() +
                                    ", so its users wait for the whole upload";
-    const bool was_told = std::ranges::any_of(readings, lacks_room);
+    const bool was_told = !is_brief && std::ranges::any_of(readings, lacks_room);
     if (was_told) {
       tell(long_pause);
       SKEP_TRY(work_.restic.run({"cat", "config"}));  // waits for a lock while the containers run
@@ -367,11 +392,11 @@ class BackupRun {
     SKEP_TRY_ASSIGN(const bool is_staged, take(readings));
     if (is_staged) SKEP_TRY(end_leases(readings, Method::pause));
     if (is_staged) note_pause(moment, since);
-    if (!is_staged && !was_told) tell(long_pause);
+    if (!is_staged && !was_told && !is_brief) tell(long_pause);
     Status first_error;
     for (Reading& one : readings) {
       if (!one.is_ready || !fatal_) continue;
-      one.copy.lacked_room = !is_staged;
+      one.copy.lacked_room = !is_staged && !is_brief;
       const Status saved = upload(one);
       if (!saved) note_failure(one, saved.error());
       if (first_error) first_error = saved;
@@ -408,7 +433,14 @@ class BackupRun {
       if (one.is_ready) saved_steps_.insert_or_assign(one.step.item.key(), one.step);
       if (one.name != one.step.item.name) remove_borrowed_volume(one);
     }
-    return fatal_;
+    // The limit of the pause was for the whole moment. What a label asks for gets a try without it.
+    Moment asked = moment;
+    std::erase_if(asked.steps, [](const Step& step) { return step.is_unasked; });
+    if (saved || !fatal_ || asked.steps.empty() || asked.steps.size() == moment.steps.size())
+      return fatal_;
+    // A lease that has lapsed is gone as well.
+    std::ignore = end_leases(readings, Method::none);
+    return save_moment(asked);
   }
 
   // This deletes no data of a share. The node needs a moment to see that the capture has ended.
@@ -449,7 +481,7 @@ class BackupRun {
   }
 
   // Returns a note for each volume on `node` that ends with its container, such as that of an
-  // image's VOLUME, and that its service's label asks to save. The managers don't know these volumes.
+  // image's VOLUME, unless its service's label leaves it out. The managers don't know these volumes.
   // `mounts` has one of each service's recorded mounts, by the service's name.
   Result<std::set<std::string>> passing_volumes(
       model::NodeId node, std::map<std::string, model::ServiceMount> mounts) const {
@@ -470,7 +502,7 @@ class BackupRun {
         if (own == mounts.end() || !anonymous.contains(name) || names_.contains(name)) continue;
         own->second.target =
             cli::ellipsis(model::printable(cli::text_at(mount, "/Destination")), 200);
-        if (choice_of(own->second, name).method > Method::off)
+        if (choice_of(own->second, name).method != Method::off)
           notes.insert(own->second.target + " of service " + own->first +
                        " isn't saved, because it ends with its task; mount a named volume there");
       }
@@ -512,7 +544,8 @@ class BackupRun {
       for (const Step& step : moment.steps) {
         const Outcome::Kind kind = outcomes_.at(step.item.key()).kind;
         const Item place{.name = step.item.name, .node = step.item.node, .data = step.item.data};
-        if (place.node && kind == Outcome::Kind::absent) report.gone.push_back(place);
+        if (place.node && kind == Outcome::Kind::absent && is_missed(step, manifest))
+          report.gone.push_back(place);
       }
     }
     for (const std::string& note : manifest.notes) tell("Note: " + note + ".");

@@ -15,6 +15,28 @@ std::string first_of(const std::vector<std::string>& names) {
   return names[0] + (names.size() > 1 ? fmt::format(" and {} more", names.size() - 1) : "");
 }
 
+std::string advice_on_uncovered(const store::View& view) {
+  if (view.cluster()->backups.location.empty())
+    return "the label skep.backup has no effect until you run `skep backup init`";
+  if (!saves_unasked(view))
+    return "backups get all local data once the upgrade is finished; `skep backup volumes` says "
+           "how "
+           "much that is";
+  return "`skep backup volumes` lists the data; give its service the label skep.backup=pause, or "
+         "skep.backup=off if it needs no backup";
+}
+
+// This is no problem, or a cluster would have one from its first volume on.
+std::string summary_while_off(const std::vector<Holding>& all) {
+  std::set<std::string> names;
+  for (const Holding& one : all) {
+    if (one.item.method != Method::off && !one.is_lost) names.insert(one.item.name);
+  }
+  return (names.empty() ? "off"
+                        : "off, so nothing saves " + first_of({names.begin(), names.end()})) +
+         "; `skep backup init` turns them on";
+}
+
 // Empty if backups are off and there are no volumes.
 std::string assess_backups(const store::View& view, model::WallTime now,
                            std::vector<status::Problem>& problems) {
@@ -30,20 +52,15 @@ std::string assess_backups(const store::View& view, model::WallTime now,
                                              : unfinished_restore_advice(lease->purpose));
   });
   const std::vector<Holding> all = holdings(view);
-  if (const std::vector<std::string> names = uncovered(view, all); !names.empty()) {
-    warn("coverage", "no backup covers " + first_of(names),
-         state.location.empty()
-             ? "the label skep.backup has no effect until you run `skep backup init`"
-             : "`skep backup volumes` lists the data; give its service the label "
-               "skep.backup=pause, or skep.backup=off if it needs no backup");
-  }
-  if (state.location.empty())
-    return all.empty() && problems.empty() ? "" : "off; `skep backup init` turns them on";
+  if (const std::vector<std::string> names = uncovered(view, all); !names.empty())
+    warn("coverage", "no backup covers " + first_of(names), advice_on_uncovered(view));
+  if (state.location.empty()) return all.empty() && problems.empty() ? "" : summary_while_off(all);
   const KnownCopies copies(state);
   std::vector<std::string> lost, slow;
   for (const Holding& one : all) {
     if (!one.item.is_saved()) continue;
-    if (one.is_lost) lost.push_back(one.item.name + "@" + one.item.hostname);
+    if (one.is_lost && (!one.is_unasked || is_used(view, one.item) || copies.of(one.item).time))
+      lost.push_back(one.item.name + "@" + one.item.hostname);
     if (one.item.method > Method::live && copies.of(one.item).lacked_room)
       slow.push_back(one.item.title());
   }

@@ -14,6 +14,7 @@
 #include "core/rules/features.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/mounts.hpp"
+#include "core/rules/roles.hpp"
 #include "core/rules/system_objects.hpp"
 #include "core/rules/volume_devices.hpp"
 #include "core/store/volumes.hpp"
@@ -226,7 +227,62 @@ Method method_of(const Item& item) {
   return std::max(method, own.command.empty() ? own.method : Method::pause);
 }
 
+// Whether all who keep data in the item do without its backup. A one-off command keeps none of its own.
+bool has_opted_out(const store::View& view, const Item& item) {
+  const auto relies_on_default = [&](const ServiceMount& mount) {
+    return choice_of(mount, item.name).method == Method::none &&
+           data::is_still_mounted(view, mount) &&
+           !view.spec_of(*data::service_of(view, mount))
+                ->labels.contains(std::string(model::kAttendedLabel));
+  };
+  return item.method == Method::off && (item.labels.contains(std::string(kBackupLabel)) ||
+                                        std::ranges::none_of(item.mounts, relies_on_default));
+}
+
+// Whether the local item holds nothing that anybody would want back.
+bool is_dispensable(const store::View& view, const Item& item) {
+  const auto ends_with_its_task = [&](const ServiceMount& mount) {
+    const store::Row<model::Service> service = data::service_of(view, mount);
+    return service && model::is_named_by_task(mount.source,
+                                              orchestrator::make_task(*service, mount.slot, {}, {}),
+                                              *view.spec_of(*service));
+  };
+  const std::string folder = item.folder();
+  const data::DataRow row = data::at(view, item.node, item.name);
+  return (row && row->unwritten) || (!folder.empty() && !model::is_data_path(folder)) ||
+         model::is_in_folder(folder, repository_on(view, item.node)) ||
+         std::ranges::any_of(item.mounts, ends_with_its_task);
+}
+
+// Gives a method to a local item for which no label asks.
+void apply_default(const store::View& view, Holding& holding) {
+  Item& item = holding.item;
+  if (item.kind != Item::Kind::local || item.is_saved() || has_opted_out(view, item)) return;
+  if (is_dispensable(view, item)) {
+    item.method = Method::off;
+  } else if (saves_unasked(view) && !item.reported_shared && !is_machines_own(item.folder())) {
+    item.method = Method::pause;
+    holding.is_unasked = true;
+  }
+}
+
 }  // namespace
+
+bool saves_unasked(const store::View& view) {
+  return view.cluster() && view.cluster()->feature_level >= model::FeatureLevel::safe_defaults;
+}
+
+bool is_used(const store::View& view, const Item& item) {
+  return std::ranges::any_of(
+      item.mounts, [&](const ServiceMount& one) { return data::is_still_mounted(view, one); });
+}
+
+std::string repository_on(const store::View& view, model::NodeId node) {
+  const store::Row<model::Cluster> cluster = view.cluster();
+  return node && cluster && cluster->backups.folder_node == node
+             ? model::clean_path(cluster->backups.location)
+             : "";
+}
 
 std::string Item::key() const {
   if (kind == Kind::local) return name + "@" + node.str();
@@ -263,6 +319,7 @@ std::vector<Holding> holdings(const store::View& view) {
   std::vector<Holding> list;
   for (auto& one : all) {
     one.second.item.method = method_of(one.second.item);
+    apply_default(view, one.second);
     std::ranges::sort(one.second.nodes);  // so that a replica's shares are read on one node
     list.push_back(std::move(one.second));
   }

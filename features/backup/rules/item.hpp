@@ -28,7 +28,7 @@ struct Item {
   Kind kind = Kind::local;
   model::NodeId node{};  // of a local item
   std::string hostname{};
-  Method method = Method::none;                       // the strongest that a label asks for
+  Method method = Method::none;  // the strongest that a label asks for, or else the default
   std::optional<model::VolumeDriverConfig> driver{};  // may have passwords
   model::Labels labels{};                             // the volume's own, about data
   bool reported_shared = false;
@@ -54,7 +54,18 @@ struct Holding {
   bool is_confirmed = false;  // a task has started with it, or an administrator has made it
   bool is_filled = false;     // see Data::filled
   uint64_t epoch = 0;         // of a local item's data
+  bool is_unasked = false;  // it is saved although no label asks for that, so its pause is limited
 };
+
+// Whether local data is saved without a label. While an upgrade can still be undone, it isn't.
+bool saves_unasked(const store::View& view);
+// Whether a service would mount the item in its next task.
+bool is_used(const store::View& view, const Item& item);
+// Whether `path` is a part of a machine's own system. That needs a label, because a restore would put it
+// in place of a new machine's.
+bool is_machines_own(const std::string& path);
+// The folder that the repository is, if it is on `node`; otherwise "".
+std::string repository_on(const store::View& view, model::NodeId node);
 
 // Lists the items by key. Reads all records, claims, services and cluster volumes.
 std::vector<Holding> holdings(const store::View& view);

@@ -1,4 +1,4 @@
-// The labels by which a user chooses what `skep backup` saves. Pure; any thread.
+// The labels by which a user chooses what `skep backup` saves, and how. Pure; any thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -10,10 +10,11 @@
 
 namespace skep::backup {
 
-// Service label: Has `skep backup` save the service's volumes and bound folders. For a local copy,
+// Service label: How `skep backup` saves the service's volumes and bound folders. For a local copy,
 // their containers are frozen (`pause`) or stopped (`stop`), or they go on running (`live`).
 // `exec:COMMAND` is like `live`, but first runs the command in the container. `off` says that the
-// data needs no backup. A single volume can have this label too.
+// data needs no backup. Without the label, local data is saved with a pause of at most 10 seconds,
+// and shared data isn't saved. A single volume can have this label too.
 // Example: skep.backup=pause
 inline constexpr std::string_view kBackupLabel = "skep.backup";
 // Service label: The mounts that `skep backup` leaves out, by their paths in the container, with

@@ -34,6 +34,8 @@ const Entry* previous_entry(const Manifest& previous, const Step& step) {
 
 // Returns the step's new copy, or nullopt if there is nothing to save, or why it has failed.
 Result<std::optional<Copy>> judge(const Step& step, const Outcomes& outcomes, const Entry* before) {
+  const bool leaves_nothing = step.is_leftover && !before;
+  if (leaves_nothing && step.is_lost) return std::nullopt;
   const auto found = outcomes.find(step.item.key());
   if (found == outcomes.end())
     return fail(ErrorKind::unavailable, step.obstacle.empty() ? "it wasn't read" : step.obstacle);
@@ -46,7 +48,7 @@ Result<std::optional<Copy>> judge(const Step& step, const Outcomes& outcomes, co
       if (!before) return std::nullopt;
       [[fallthrough]];
     case Outcome::Kind::absent:
-      if (step.may_be_absent) return std::nullopt;
+      if (step.may_be_absent || leaves_nothing) return std::nullopt;
       return fail(ErrorKind::not_found,
                   fmt::format("its node no longer has it; restore it, or give it up with `skep "
                               "volume forget {}`",
@@ -66,12 +68,17 @@ Result<std::optional<Copy>> judge(const Step& step, const Outcomes& outcomes, co
 
 void add_moment(const Moment& moment, const Outcomes& outcomes, const Manifest& previous,
                 Manifest& manifest) {
-  // New files of a database don't fit its old log, so a moment's old copies stay together.
-  const bool stays_old = std::ranges::any_of(moment.steps, [&](const Step& step) {
-    const Entry* before = previous_entry(previous, step);
-    return before && !judge(step, outcomes, before);
-  });
+  // New files of a database don't fit its old log, so a moment's old copies stay together. But what no
+  // label asks for may fail every night, and mustn't hold back what one does.
+  bool any_failed = false, asked_failed = false;
   for (const Step& step : moment.steps) {
+    const Entry* before = previous_entry(previous, step);
+    if (!before || judge(step, outcomes, before)) continue;
+    any_failed = true;
+    asked_failed |= !step.is_unasked;
+  }
+  for (const Step& step : moment.steps) {
+    const bool stays_old = step.is_unasked ? any_failed : asked_failed;
     const Entry* before = previous_entry(previous, step);
     const Result<std::optional<Copy>> copy = judge(step, outcomes, before);
     if (!copy) manifest.failures.push_back({step.item.title(), copy.error().message});
@@ -107,6 +114,10 @@ Manifest make_manifest(const SavePlan& plan, const Outcomes& outcomes, const Man
   Manifest manifest{.version = kManifestVersion};
   for (const Moment& moment : plan.moments) add_moment(moment, outcomes, previous, manifest);
   return manifest;
+}
+
+bool is_missed(const Step& step, const Manifest& manifest) {
+  return !step.is_leftover || previous_entry(manifest, step) != nullptr;
 }
 
 Status validate(const Manifest& manifest) {

@@ -74,6 +74,10 @@ bool needs_previous(const SavePlan& plan, const Outcomes& outcomes);
 // backup, or an empty one.
 Manifest make_manifest(const SavePlan& plan, const Outcomes& outcomes, const Manifest& previous);
 
+// Whether the step's item, which its node lacks, counts as lost. A leftover without a copy doesn't, because
+// a later service would have to end that loss. `manifest` is that of the same run.
+bool is_missed(const Step& step, const Manifest& manifest);
+
 // Checks a manifest that was read from a repository. Errors: precondition if a newer skep has
 // written it; invalid if it is damaged.
 Status validate(const Manifest& manifest);

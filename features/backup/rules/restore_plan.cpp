@@ -528,7 +528,7 @@ class RestorePlanner {
       const auto is_it = [&](const Entry& one) { return one.item.name == row->name; };
       const auto is_used = [&](const ServiceMount& mount) {
         return mount.service == saved.name && data::is_still_mounted(view_, mount) &&
-               choice_of(mount, row->name).method > Method::off;
+               choice_of(mount, row->name).method != Method::off;
       };
       if (!row->unwritten && std::ranges::any_of(row->mounts, is_used) &&
           std::ranges::none_of(entries_, is_it))

@@ -12,6 +12,7 @@
 #include "core/rules/modes.hpp"
 #include "core/rules/mounts.hpp"
 #include "core/rules/roles.hpp"
+#include "core/rules/volume_devices.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::backup {
@@ -49,7 +50,10 @@ class SavePlanner {
               .may_be_absent = !holding.is_confirmed,
               .is_filled = holding.is_filled,
               .epoch = holding.epoch,
-              .outer_bind = outer_bind(view_, item.folder())};
+              .outer_bind = outer_bind(view_, item.folder()),
+              .is_unasked = holding.is_unasked,
+              .is_leftover = holding.is_unasked && !is_used(view_, item),
+              .is_lost = holding.is_lost};
     if (item.kind == Item::Kind::shared) choose_reader(holding, tasks, step);
     for (const model::ServiceMount& mount : item.mounts) add_commands(mount, tasks, step);
     std::string why = obstacle(holding);
@@ -84,6 +88,9 @@ class SavePlanner {
       std::ranges::sort(one.services);
       one.services.erase(std::unique(one.services.begin(), one.services.end()), one.services.end());
     }
+    std::ranges::stable_partition(moments_, [](const Moment& one) {
+      return !std::ranges::all_of(one.steps, &Step::is_unasked);
+    });
     return std::move(moments_);
   }
 
@@ -111,6 +118,8 @@ class SavePlanner {
   std::string obstacle(const Holding& holding) const {
     const Item& item = holding.item;
     if (restoring_.contains(item.name)) return "its restore is unfinished; see `skep status`";
+    if (holding.is_unasked && model::is_in_folder(repository_on(view_, item.node), item.folder()))
+      return "it contains the repository; move that, or leave it out with skep.backup.exclude";
     const store::Row<model::Node> node = view_.node(item.node);
     const std::string forget =
         fmt::format("or give it up with `skep volume forget {}@{}`", item.name, item.hostname);
@@ -284,11 +293,8 @@ SavePlan plan_backup(const store::View& view) {
 
 bool is_uncovered(const store::View& view, const Holding& holding) {
   const Item& item = holding.item;
-  const auto is_used = [&](const model::ServiceMount& one) {
-    return data::is_still_mounted(view, one);
-  };
   return item.method == Method::none && !holding.is_lost &&
-         (item.kind == Item::Kind::cluster || std::ranges::any_of(item.mounts, is_used));
+         (item.kind == Item::Kind::cluster || is_used(view, item));
 }
 
 std::vector<std::string> uncovered(const store::View& view, const std::vector<Holding>& all) {
@@ -296,7 +302,7 @@ std::vector<std::string> uncovered(const store::View& view, const std::vector<Ho
   std::set<std::string> names, with_data;
   for (const Holding& holding : all) {
     for (const model::ServiceMount& mount : holding.item.mounts) with_data.insert(mount.service);
-    if (is_off ? holding.item.is_saved() : is_uncovered(view, holding))
+    if (is_off ? holding.item.is_saved() && !holding.is_unasked : is_uncovered(view, holding))
       names.insert(holding.item.name);
   }
   // The label saves nothing if the data is in the container, or in a volume that ends with it.

@@ -1,6 +1,6 @@
 // Plans a backup: which items are read, where, by which method, and which of them form one moment.
 //
-// Every item that a label asks for has a step, even if it can't be read. Its step then says why, and
+// Every item that is to be saved has a step, even if it can't be read. Its step then says why, and
 // the backup is partial. So nothing is left out by being unreachable. Pure; any thread.
 //
 // The rules: docs/reference/cluster-backups.md
@@ -38,6 +38,10 @@ struct Step {
   // It is the data of a service that is stopped, and not a leftover. So the backup is partial.
   bool needs_dump = false;
   std::string outer_bind{};  // see outer_bind()
+  bool is_unasked = false;   // see Holding
+  // No label asks for it, and no service uses it. If it is gone before it has a copy, nobody need decide.
+  bool is_leftover = false;
+  bool is_lost = false;
 };
 
 // Items that are read as they were at one time, such as a database's files and its log.
@@ -52,14 +56,14 @@ inline constexpr char kOldDumpAdvice[] =
     "it skep.backup=pause (if it was removed, label or remove the volume)";
 
 struct SavePlan {
-  std::vector<Moment> moments;
+  std::vector<Moment> moments;           // first those that a label asks for
   std::vector<std::string> uncovered{};  // see uncovered()
 };
 
 // Reads what holdings() reads, and all tasks.
 SavePlan plan_backup(const store::View& view);
 
-// Whether a service uses the item, and no label says whether to save it.
+// Whether a service uses the item, which is saved only by a label, and has none.
 bool is_uncovered(const store::View& view, const Holding& holding);
 
 // Names the data that isn't saved although no label says `off`. While backups are off, that is all

@@ -15,9 +15,9 @@ import pytest
 
 import registry
 from backups import (Repository, archiver_hook, back_up, between_passes, clear, labelled_volume, listed, problems, stalled_upload,
-                     start_service)
+                     start_service, without_staging)
 from harness import TREE, containing, eventually, needs, node1, node2
-from volume_files import described, ends, fill, path_of, users_become
+from volume_files import described, ends, fill, path_of, start, users_become
 
 pytestmark = [pytest.mark.cluster(2), pytest.mark.endurance, needs("restic")]
 DOUBT_S = 3  # the second pass copies a file that is younger than this, whether or not it has changed
@@ -97,6 +97,46 @@ def test_junk_from_a_node_costs_only_the_new_copy_of_its_volume(repository, tmp_
     now = repository.saved()
     assert now["data"] == before["data"] and now["other"] != before["other"]
     assert repository.texts("data") == ["good"]
+
+
+def test_a_pause_that_nobody_asked_for_ends_after_ten_seconds_and_costs_no_labelled_volume(repository):
+    start_service("db", f"--constraint node.hostname=={node2} --mount source=data,target=/data "
+                        "--mount source=dumps,target=/dumps,volume-label=skep.backup=pause")
+    node1.exec("db.1", "echo old | tee /data/file /dumps/file")
+    back_up()
+    node1.exec("db.1", "echo new | tee /data/file /dumps/file")
+    with between_passes(node2) as client:
+        users_become("data", 2, ["paused"])
+        users_become("data", 2, ["running"])
+    cure = "would have to pause for over 10 s; allow that with the label skep.backup=pause"
+    ends(client, 1, f"is partial; it has no new copy of volume data of {node2}: its containers {cure}")
+    paused, resumed = (int(line) for line in node2.skep("events --since 1m --until 0s -f event=pause -f event=unpause",
+                                                        "--format", "{{.timeNano}}").split()[-4:-2])
+    assert 9 < (resumed - paused) / 1e9 < 11, "a busy machine may take a second to resume it"
+    assert node1.skep("status", check=False) == containing(cure)
+    assert (repository.texts("data"), repository.texts("dumps")) == (["old"], ["new"])
+    node1.skep("service update -d --label-add skep.backup=pause db")
+    back_up()
+    assert (repository.texts("data"), problems()) == (["new"], [])
+
+
+def test_without_a_staging_copy_only_what_is_read_within_the_pause_is_saved(repository, tmp_path):
+    start_service("db", f"--constraint node.hostname=={node2} --mount source=data,target=/data")
+    content = os.urandom(32 << 20)
+    (path_of("data", 2) / "file").write_bytes(content)
+    cause = "no room for a staging copy, so its containers would have to pause for over 10 s; allow that with"
+    with without_staging(node2):
+        back_up()
+        assert (problems(), [repository.files(one)["file"] == content for one in repository.entries()]) == ([], [True])
+        with stalled_upload("data") as client:
+            users_become("data", 2, ["running"])
+        ends(client, 1, f"{cause} the label")
+        with start("volume backup data -") as client:
+            os.read(client.stdout.fileno(), 1)
+            users_become("data", 2, ["running"])
+            ends(client, 1, f"{cause} --pause")
+    node1.skep("volume backup --live data", tmp_path / "archive")
+    staging_copies_go()
 
 
 def test_a_killed_daemon_leaves_no_container_paused_and_no_staging_copy(repository):

@@ -2,6 +2,7 @@
 
 SPDX-License-Identifier: Apache-2.0
 """
+import io
 import os
 import subprocess
 import tarfile
@@ -9,7 +10,7 @@ import tarfile
 import pytest
 
 import registry
-from harness import HTTPD, PREFIX, Node, eventually, needs, node1, node2
+from harness import BUSYBOX, HTTPD, PREFIX, Node, eventually, needs, node1, node2
 from traffic import converged
 from volume_files import (ARCHIVE, TAR, contents, described, ends, fill, new_volume, path_of, refused, runs_on, serve, start,
                           users_become)
@@ -43,6 +44,26 @@ def test_a_backup_keeps_everything_and_stock_tar_agrees():
     assert ends(start(f"volume backup --node {node2.name} files -"), 0) == ARCHIVE.read_bytes(), "the stream is like the file"
     refused("volume backup nothing -", "no such volume")
     refused(f"volume backup copy {original}/device", "not a regular file")
+
+
+def test_the_archive_of_a_running_program_is_of_one_moment_and_its_reader_holds_nothing_up():
+    root = new_volume("counted", 2)
+    for number in range(8):  # they lie between the counters, and take a while to read
+        (root / str(number)).mkdir()
+        (root / str(number) / "ballast").write_bytes(os.urandom(2 << 20))
+    node2.skep(f"run -d --name counter -v counted:/v {BUSYBOX} sh -c",
+               "n=0; while n=$((n+1)); do for f in 0 1 2 3 4 5 6 7; do echo $n 1<>/v/$f/count; done; done")
+    last = root / "7/count"
+    eventually(last.read_text)
+    with start("volume backup counted -") as backup:
+        first = os.read(backup.stdout.fileno(), 1)
+        then = int(last.read_text())
+        eventually(lambda: int(last.read_text()) > then + 2)
+        tar = subprocess.check_output(["zstd", "-d"], input=first + ends(backup, 0))
+    node2.skep("rm -f counter")
+    with tarfile.open(fileobj=io.BytesIO(tar)) as archive:
+        counts = [int(archive.extractfile(f"./{number}/count").read()) for number in range(8)]
+    assert counts == sorted(counts, reverse=True) and counts[0] - counts[-1] <= 1
 
 
 def compressed(data):
@@ -96,7 +117,8 @@ def test_users_are_paused_or_stopped_and_come_back_even_if_the_client_is_killed(
     (new_volume("busy", 2) / "file").write_bytes(os.urandom(16 << 20))  # more than all buffers hold
     serve("busy", 2, "busy")
     node2.skep(f"run -d --name plain -v busy:/busy {HTTPD}")
-    ends(start(f"volume backup busy {ARCHIVE}"), 0, "WARNING: the volume is in use by busy.1.*, plain")
+    assert node1.skep(f"volume backup busy {ARCHIVE}").endswith("(16.8MB before compression).")
+    refused(f"volume backup --live --pause busy {ARCHIVE}", "exclude each other")
     refused(f"volume restore --replace busy {ARCHIVE}", "in use by busy.1")
     refused(f"volume move busy {node1.name}", "in use by plain")
     refused(f"volume backup --stop busy {ARCHIVE}.failed", "only a manager can stop", node=2)

@@ -88,15 +88,15 @@ def test_with_autolock_the_plain_state_reaches_no_disk():
 
 @pytest.mark.endurance
 @after(test_restic_alone_reads_a_volume_back)
-def test_a_label_chooses_the_volume_of_a_running_service():
+def test_a_label_chooses_the_method_for_a_running_service():
     (new_volume("data", 2) / "file").write_bytes(os.urandom(32 << 20))
     serve("db", 2, "data")
-    assert problems() == ["no backup covers data"]
-    assert node1.skep("backup volumes") == Matching(f"data +{node2.name} +db +not saved")
+    assert problems() == []
+    assert node1.skep("backup volumes") == Matching(f"data +{node2.name} +db +pause, at most 10 s")
     old = node1.skep("backup ls -q")
-    assert node1.skep("backup init", stderr=subprocess.STDOUT) == Matching(r"(?s)schedule: @yearly.*Not saved: data\.")
-    assert node1.skep("backup run", stderr=subprocess.STDOUT) == Matching(f"0 stored images.*\nNot saved: data.*\nDeleted .* {old}")
-    assert node1.skep("backup ls").endswith("(this one)")
+    assert node1.skep("backup init", stderr=subprocess.STDOUT) == containing("schedule: @yearly")
+    assert node1.skep("backup run", stderr=subprocess.STDOUT) == Matching(f"0 stored images.*\nService db was paused.*\nDeleted .* {old}")
+    assert node1.skep("backup ls").endswith("(this one)") and "data" in saved()
     first = node2.container("db")
     label("exec:echo rows > /data/dump")
     node1.skep("pull", BUSYBOX)
@@ -112,7 +112,7 @@ def test_a_label_chooses_the_volume_of_a_running_service():
 
 
 @pytest.mark.endurance
-@after(test_a_label_chooses_the_volume_of_a_running_service)
+@after(test_a_label_chooses_the_method_for_a_running_service)
 def test_a_failed_volume_keeps_its_last_good_copy_and_holds_up_no_other():
     good = saved()
     label("exec:echo no database; exit 3")
@@ -136,7 +136,7 @@ def test_a_failed_volume_keeps_its_last_good_copy_and_holds_up_no_other():
 
 
 @pytest.mark.endurance
-@after(test_a_label_chooses_the_volume_of_a_running_service)
+@after(test_a_label_chooses_the_method_for_a_running_service)
 def test_no_container_stays_paused_when_the_client_or_the_manager_dies():
     label("pause")
     for fault, failure in ((lambda client: client.kill(), "client has left"), (lambda _: node1.restart(), "manager stopped")):
@@ -364,7 +364,7 @@ def test_a_backup_from_the_future_neither_displaces_nor_hides_the_newest():
 
 
 @pytest.mark.endurance
-@after(test_a_label_chooses_the_volume_of_a_running_service)
+@after(test_a_label_chooses_the_method_for_a_running_service)
 def test_a_full_or_absent_repository_is_one_sentence():
     label("pause")
     small = node1.folder / "small"
@@ -379,7 +379,7 @@ def test_a_full_or_absent_repository_is_one_sentence():
 
 @pytest.mark.endurance
 @needs("ssh", SSHD / "sbin/sshd")
-@after(test_a_label_chooses_the_volume_of_a_running_service)
+@after(test_a_label_chooses_the_method_for_a_running_service)
 def test_the_next_leader_keeps_the_schedule_over_sftp():
     label("pause")
     remote, known_hosts = sftp_repository(node3)

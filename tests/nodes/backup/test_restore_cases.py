@@ -124,11 +124,10 @@ def test_the_folder_of_a_disk_that_is_not_mounted_does_not_pass_for_its_data(rep
     node2.run("umount /etc/fstab", disk)
 
 
-def test_both_shares_are_saved_while_a_node_keeps_the_old_options(repository, tmp_path):
+def test_two_shares_of_one_name_are_both_saved(repository, tmp_path):
     old, new = (folder(tmp_path / name, name) for name in ("old", "new"))
-    start_service("app", f"--label skep.backup=pause --replicas-max-per-node 1 --mount source=files,target=/data,{share(old)}")
-    node1.skep(f"service update -d --replicas 2 --mount-add source=files,target=/data,{share(new)} app")
-    eventually(lambda: sorted(node1.exec(f"app.{slot}", "cat /data/file") for slot in (1, 2)), ["new", "old"])
+    for path, node in (old, node1), (new, node2):
+        start_service(path.name, f"--label skep.backup=pause --constraint node.hostname=={node} --mount source=files,target=/data,{share(path)}")
     back_up()
     assert repository.texts("files") == ["new", "old"]
 

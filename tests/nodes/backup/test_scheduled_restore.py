@@ -1,11 +1,11 @@
-"""The shortest whole path of a backup. test_restore.py has a busy cluster, an S3 server and the faults.
+"""The shortest whole path of a backup, for a stack without a label. test_restore.py has a busy cluster, an S3 server and the faults.
 
 SPDX-License-Identifier: Apache-2.0
 """
 import time
 
 from clocks import DAY_S, preload_clock, set_clock
-from harness import HTTPD, eventually, needs
+from harness import HTTPD, Matching, eventually, needs
 
 STACK = """
 services:
@@ -14,7 +14,7 @@ services:
     stop_signal: KILL
     secrets: [password]
     volumes: [uploads:/uploads]
-    deploy: {labels: {skep.backup: pause}, update_config: {monitor: 100ms}}
+    deploy: {update_config: {monitor: 100ms}}
 volumes: {uploads: null}
 secrets: {password: {external: true}}
 """
@@ -31,6 +31,7 @@ def test_a_scheduled_backup_brings_a_lost_cluster_back_on_a_new_machine(new_clus
     old.skep("secret create password -", input="sesame")
     old.skep("stack deploy -c - shop", input=STACK)
     old.exec("shop_web.1", "echo cat >/uploads/picture")
+    assert old.skep("status", check=False) == Matching("backups +ok +off, so nothing saves shop_uploads; `skep backup init`")
     repository = f"{tmp_path}/repository --password-file -"
     old.skep(f"backup init {repository} --schedule '{(time.gmtime().tm_min + 10) % 60} * * * *'", input="a password\n")
     assert not old.get("/skep/v1/backups")["LastSuccess"]

@@ -20,8 +20,9 @@ import harness
 import standbys
 from backups import Repository, back_up
 from failover import Client, push_postgres
-from harness import BIN, BUSYBOX, DIR, PLUGINS, TREE, Cluster, after, all_nodes, eventually, needs, node1, node2, node3, node4
+from harness import BIN, BUSYBOX, DIR, PLUGINS, TREE, Cluster, Matching, after, all_nodes, eventually, needs, node1, node2, node3, node4
 from samples import CREATE, whereabouts
+from volume_files import path_of
 
 OLD_SKEP = TREE / "out/skep-1.0/out/bin/skep"
 pytestmark = [needs("restic", OLD_SKEP), standbys.needs_btrfs]
@@ -166,6 +167,9 @@ def site(shared):
 
 
 def test_new_nodes_work_under_an_old_leader(site):
+    node1.skep(f"--node {node2} volume create --label skep.shared=false unlabelled")
+    (path_of("unlabelled", 2) / "file").write_bytes(os.urandom(5_000_000))
+    assert node1.skep("backup volumes") == Matching(r"backups also save .* adds about 5(\.\d+)?MB .*\n  volume unlabelled of node2: 5")
     node1.skep("swarm update --hold-feature-level=true")
     for node in (node4, node2):
         install(node, "new")
@@ -236,6 +240,7 @@ def test_the_migration_outlives_its_managers(site):
     site.check_restart_keeps_data()
     back_up()
     site.check_undisturbed()
+    assert "unlabelled" in Repository(FILES / "repository").saved()
     eventually(lambda: node1.get("/skep/v1/status")["Problems"], [])
 
 

@@ -15,6 +15,7 @@ import urllib.parse
 
 import pytest
 
+from backups import share
 from drivers import disk
 from harness import Matching, containing, eventually, needs, node1, node2, node3
 from standbys import needs_btrfs, places, serve
@@ -472,8 +473,8 @@ def test_an_installed_driver_is_shown_with_its_lines(page):
 
 @needs("restic")
 def test_read_sees_a_backup_and_the_volume_that_it_leaves_out(page, tmp_path):
-    for name, label in (("saved", "--label skep.backup=pause"), ("forgotten", "")):
-        create(name, f"--constraint node.hostname==node2 --mount source={name}_data,target=/data {label}", "sleep 999")
+    for name, label in (("saved", " --label skep.backup=pause"), ("plain", ""), ("forgotten", f",{share(tmp_path)}")):
+        create(name, f"--constraint node.hostname==node2 --mount source={name}_data,target=/data{label}", "sleep 999")
         soon(lambda: len(node1.running(name)), 1)
     uncovered = "section:has(> .notice) tbody"
     page.log_in(link("--role", "read"))
@@ -489,14 +490,15 @@ def test_read_sees_a_backup_and_the_volume_that_it_leaves_out(page, tmp_path):
     page.sees(run["Backup"], "td")
     page.sees("complete", "td .badge.ok")
     for row in (r"^saved\t[\d.]+ s$", r"^saved_data\tnode2\tsaved\tpause\t(just now|\d+ min ago), [\d.]+ \w*B$",
-                r"^forgotten_data\tnode2\tforgotten\tno label\tno copy$"):
+                r"^plain_data\tnode2\tplain\tpause, at most 10 s\t(just now|\d+ min ago)",
+                r"^forgotten_data\tshared volume\tforgotten\tno label\tno copy$"):
         soon(lambda: page.text("tr"), Matching(row))
-    page.sees("forgotten_data\tnode2\tforgotten\tAdd the label skep.backup=pause", uncovered)
+    page.sees("forgotten_data\tshared volume\tforgotten\tAdd the label skep.backup=pause", uncovered)
     assert "saved_data" not in page.text(uncovered) and "older than" not in page.text()
     page.emulate(360, 740, "dark")
     assert page.execute_script("return document.documentElement.scrollWidth <= innerWidth")
     node1.skep("backup off")
-    node1.skep("service rm saved forgotten")
+    node1.skep("service rm saved plain forgotten")
 
 
 def is_refused_to_read(page, view, verb):

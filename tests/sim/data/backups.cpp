@@ -10,6 +10,7 @@
 #include "core/requests/stack_requests.hpp"
 #include "core/rules/mounts.hpp"
 #include "core/store/volumes.hpp"
+#include "features/backup/rules/state.hpp"
 
 namespace skep::sim {
 
@@ -76,24 +77,33 @@ const StoredBackup& Backups::back_up(const Fails& fails) {
   const backup::SavePlan plan = backup::plan_backup(machines_.view());
   std::shared_ptr<const store::View> state = machines_.world().store().snapshot();
   backup::Outcomes outcomes;
-  std::vector<model::Data> gone;
   for (const backup::Moment& moment : plan.moments) {
     for (const backup::Step& step : moment.steps) {
       const Status has_holds = pause();
-      const backup::Outcome& outcome = outcomes[step.item.key()] =
+      outcomes[step.item.key()] =
           has_holds ? read(step, fails) : backup::Outcome{.why = has_holds.error().message};
-      if (outcome.kind == backup::Outcome::Kind::absent && step.item.node)
-        gone.push_back({.id = step.item.data, .name = step.item.name, .node = step.item.node});
     }
     end_holds();
   }
-  for (const model::Data& one : gone) must(machines_.note({model::VolumeNews::Kind::gone, one}));
   const bool has_previous = !stored.empty() &&
                             stored.back().state->cluster()->id == state->cluster()->id &&
                             backup::needs_previous(plan, outcomes);
   backup::Manifest manifest = backup::make_manifest(
       plan, outcomes, has_previous ? stored.back().manifest : backup::Manifest());
   must(backup::validate(manifest));
+  for (const backup::Moment& moment : plan.moments) {
+    for (const backup::Step& step : moment.steps) {
+      const model::Data place{.id = step.item.data, .name = step.item.name, .node = step.item.node};
+      if (outcomes.at(step.item.key()).kind == backup::Outcome::Kind::absent && place.node &&
+          backup::is_missed(step, manifest))
+        must(machines_.note({model::VolumeNews::Kind::gone, place}));
+    }
+  }
+  model::Backups ended = machines_.view().cluster()->backups;
+  ended.copies = backup::copies_in(manifest);
+  test::World& world = machines_.world();
+  must(machines_.write(model::apply_feature_request, backup::request_for(ended), world.ids(),
+                       world.now()));
   return stored.emplace_back(StoredBackup{std::move(manifest), std::move(state)});
 }
 

@@ -85,7 +85,7 @@ TEST_CASE_METHOD(BackupWorld, "only the manager that has the folder backs up int
 
 TEST_CASE_METHOD(BackupWorld, "a label covers an existing volume, also while it has no task") {
   const model::ServiceId id = start(database(""));
-  CHECK(problems() == "no backup covers data;");
+  CHECK(steps().at(0).is_unasked);
   CHECK_FALSE(update(id, database("yes")));
   REQUIRE(update(id, database("exec:sync")));
   CHECK(problems().empty());
@@ -97,6 +97,45 @@ TEST_CASE_METHOD(BackupWorld, "a label covers an existing volume, also while it 
   CHECK(steps().at(0).commands.empty());
   REQUIRE(keep({.revision = state().revision}));
   CHECK(problems() == "no backup covers data;");
+}
+
+TEST_CASE_METHOD(BackupWorld, "data without a label is saved only once an upgrade is finished") {
+  start(database(""));
+  store::Draft held(store());
+  model::Cluster cluster = *held.cluster();
+  cluster.feature_level = model::FeatureLevel::data_ids;
+  held.put(cluster);
+  const backup::SavePlan plan = backup::plan_backup(held);
+  CHECK(plan.moments.empty());
+  CHECK(plan.uncovered == std::vector<std::string>{"data"});
+}
+
+TEST_CASE_METHOD(BackupWorld, "without a label, only what is a service's own data is saved") {
+  const auto [source, fate] =
+      GENERATE(table<std::string, std::string>({{"/srv/app", "saved"},
+                                                {"/etc/letsencrypt", "saved"},
+                                                {"/etc", "uncovered"},
+                                                {"/etc/passwd", "uncovered"},
+                                                {"/var/lib/skep/volumes", "uncovered"},
+                                                {"/mnt/nfs", "uncovered"},
+                                                {"/", ""},
+                                                {"/run/app", ""},
+                                                {"/mnt/disk/backups", ""},
+                                                {"/mnt/disk", "fails"},
+                                                {"scratch-{{.Task.ID}}", ""}}));
+  CAPTURE(source);
+  REQUIRE(keep(
+      {.revision = state().revision, .location = "/mnt/disk/backups/", .folder_node = node(0)}));
+  REQUIRE(set_availability(1, model::NodeAvailability::pause));
+  model::ServiceSpec wanted = spec("app", 1);
+  wanted.task.container.mounts = {
+      {source.starts_with('/') ? model::MountType::bind : model::MountType::volume, source, "/v"}};
+  report_status(*tasks(create(wanted)).at(0),
+                {.state = model::TaskState::running, .nonlocal_volumes = {"/mnt/nfs"}});
+  const std::vector<backup::Step> all = steps();
+  CHECK(fate == (!all.empty()         ? all[0].obstacle.empty() ? "saved" : "fails"
+                 : problems().empty() ? ""
+                                      : "uncovered"));
 }
 
 TEST_CASE_METHOD(BackupWorld, "a mount's backup label beats the service's, on each node") {

@@ -17,9 +17,9 @@ type Settings = Record<"Schedule" | "Keep" | "NextRun" | "RunningOn" | "Progress
   Pauses: { Service: string; Duration: number }[];
 };
 type Coverage = Record<"Name" | "Kind" | "Node" | "Hostname" | "Method" | "CopiedAt", string> &
-  Record<"HasCommand" | "Uncovered" | "Lost" | "LackedRoom", boolean> & { Services: string[]; Bytes: number };
+  Record<"HasCommand" | "Uncovered" | "Lost" | "LackedRoom" | "Unasked", boolean> & { Services: string[]; Bytes: number };
 
-const isLabelled = ({ Method }: Coverage) => Method !== "" && Method !== "off";
+const isChosen = ({ Method }: Coverage) => Method !== "" && Method !== "off";
 const idOf = ({ Name, Kind, Node }: Coverage) => `${Name} ${Kind} ${Node}`;
 const age = (time: string) => <time title={time}>{ago(time)}</time>;
 const serviceLink = (name: string) => <a href={href("services", name)}>{printable(name)}</a>;
@@ -45,7 +45,7 @@ const RUN_COLUMNS = {
 };
 
 function Uncovered({ volumes, settings }: { volumes: Coverage[]; settings: Settings }) {
-  const rows = volumes.filter((one) => one.Uncovered || (!settings.On && isLabelled(one)));
+  const rows = volumes.filter((one) => one.Uncovered || (!settings.On && isChosen(one)));
   if (rows.length === 0) return null;
   const remedy = (one: Coverage) => (
     <Message text={one.Uncovered ? "add the label `skep.backup=pause`" : "turn backups on"} />
@@ -53,7 +53,7 @@ function Uncovered({ volumes, settings }: { volumes: Coverage[]; settings: Setti
   return (
     <Section title="Not covered by any backup">
       <p class="notice">
-        This data isn't being saved. The label goes on its service, or else on the volume. Use{" "}
+        This data isn't being saved. A label goes on its service, or else on the volume. Use{" "}
         <code>skep.backup=off</code> for data that needs no backup.
       </p>
       <Table rows={rows} id={idOf} step={10} empty={null} columns={{ ...VOLUME_COLUMNS, "To save it": remedy }} />
@@ -120,7 +120,8 @@ function Report({ settings, volumes }: { settings: Settings; volumes: Coverage[]
           empty={<Empty>No service has a volume or a bound folder yet.</Empty>}
           columns={{
             ...VOLUME_COLUMNS,
-            Method: ({ Method, HasCommand }) => (Method || "no label") + (HasCommand ? ", after a command" : ""),
+            Method: ({ Method, HasCommand, Unasked }) =>
+              (Method || "no label") + (HasCommand ? ", after a command" : Unasked ? ", at most 10 s" : ""),
             "Newest copy": (one) => newestCopy(one, Runs.at(-1)),
           }}
         />
@@ -138,7 +139,7 @@ export function Backups() {
   const data = settings.data && volumes.data && { settings: settings.data, volumes: byName(volumes.data) };
   return (
     <>
-      <Heading title="Backups" about="They save the cluster's state, and the data that has the label skep.backup." />
+      <Heading title="Backups" about="They save the cluster's state, all local data, and shared data that has a label." />
       <Loaded answer={{ data, error: settings.error ?? volumes.error }}>{(both) => <Report {...both} />}</Loaded>
     </>
   );
