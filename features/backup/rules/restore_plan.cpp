@@ -462,7 +462,7 @@ class RestorePlanner {
       for (const model::Data& row : data::declared_by(saved_, *task, *spec)) {
         const auto stored = data::at(saved_, row.node, row.name);
         const std::string& source = row.mounts[0].source;
-        if (!stored || stored->shared || stored->reported_shared ||
+        if (!stored || stored->shared || stored->reported_shared || stored->unwritten ||
             model::is_named_by_task(source, *task, *spec) ||
             saved_.get(model::claim_id(*task, row.name)) ||
             saved_.get(model::claim_id(*task, source)))
@@ -482,8 +482,10 @@ class RestorePlanner {
     const model::NodeId home = own ? own->node : data::place_of(saved_, data).node;
     const NodeRow node = substitutes_.node_for(home);
     // A bind without a claim or a label may be a folder for logs, or one that a program keeps in sync.
-    const bool is_loose_bind =
-        !data.id && model::names_a_bind(data.volume) && !model::guards_data(spec.labels);
+    // A new machine has its own system files.
+    const bool is_loose_bind = model::names_a_bind(data.volume) &&
+                               !model::guards_data(spec.labels) &&
+                               (!data.id || is_machines_own(data.volume));
     const store::Row<model::Data> row = data::at(view_, home, data.volume);
     const bool is_there = model::names_a_bind(data.volume) || (row && !data::is_lost(view_, *row));
     if ((node && node->id == home && is_there) || is_loose_bind) {

@@ -136,6 +136,7 @@ def test_a_busy_cluster_is_saved_by_its_schedule_and_then_lost(bucket, before, t
     before.update(serial=sites.serial(HOST), ca=node1.skep("https ca"))
     push(BUSYBOX, "team/web:1")  # the service stays with the earlier build
     node1.exec("shop_web.1", "echo cat >/uploads/picture; echo dog >/anonymous/picture")
+    node1.exec("cache.1", "echo mouse >/cache/picture")
     sql(node1, "create table orders (id serial primary key, filler text)")
     node1.docker("exec -d shop_db.1 sh -c", "while :; do echo \"insert into orders (filler) values (repeat('x', 999));"
                  " select pg_sleep(0.005);\"; done | psql -U postgres >/dev/null")
@@ -171,7 +172,7 @@ def test_bad_input_and_a_dry_run_change_nothing(bucket, new, tmp_path):
     restore(new, bucket, "--volume nothing", fails="no backup has a volume nothing")
     restore(new, bucket, "--all --backup 12345678", fails="has no backup 12345678")
     restore(new, bucket, "--all --substitute nobody=new1", fails="nobody isn't a node that was lost")
-    restore(new, bucket, "--all --dry-run", fails="Not restored: service cache: cache has no copy in this backup.*--allow-empty")
+    assert restore(new, bucket, "--all --dry-run") == Matching("volume cache on new")
     assert new.skep("service ls -q") == new.skep("secret ls -q") == new.skep("volume ls --all-nodes -q") == ""
 
 
@@ -189,17 +190,18 @@ def test_an_interrupted_restore_keeps_its_finished_volumes_and_starts_no_service
     finally:
         bucket.server.send_signal(signal.SIGCONT)
     assert new.skep("service ls -q") == ""
-    assert restore(new, bucket, "--stack shop --dry-run") == Matching("Keeping volume .* restored before")
+    assert restore(new, bucket, "--all --dry-run") == Matching("Keeping volume .* restored before")
 
 
 @after(test_a_busy_cluster_is_saved_by_its_schedule_and_then_lost)
 def test_one_command_brings_the_cluster_back(bucket, new, before):
-    print(restore(new, bucket, "--all --allow-empty"))
+    print(restore(new, bucket, "--all"))
     rows = before["rows"]
     eventually(lambda: sql(new, f"select count(*) from orders where id <= {rows}"), str(rows), within_s=180)
     before["sites"].wait_for(HOST, "/who", new)
     assert before["sites"].serial(HOST, new) == before["serial"] and new.skep("https ca") == before["ca"]
     assert new.exec("shop_web.1", "cat /uploads/picture /anonymous/picture /motto") == "cat\ndog\nhello"
+    assert new.exec("cache.1", "cat /cache/picture") == "mouse"
     assert new.exec("shop_db.1", "cat /run/secrets/password") == "open sesame"
     assert new.get("/swarm")["Spec"]["Orchestration"]["TaskHistoryRetentionLimit"] == 3
     assert not new.tasks("once")

@@ -23,6 +23,7 @@ import pytest
 
 import images
 import pages
+from backups import share
 from harness import BIN, PREFIX, TREE, after, all_nodes, eventually, needs, node1, node2, node3
 from recipes import EXAMPLES
 from traffic import converged, create, inside, replicas, wait_for_nodes
@@ -152,9 +153,9 @@ def test_a_standby_finds_no_node():
     eventually(lambda: node1.skep("volume rm alone"))
 
 
-def test_backups_fail():
+def test_backups_fail(tmp_path):
     with fires(DataNotBackedUp="of the volumes", BackupMissing="backup"):
-        create("keeper", "--mount source=kept,target=/kept")
+        create("keeper", f"--mount source=kept,target=/kept,{share(tmp_path)}")
         node1.skep("backup init --password-file -", node1.folder / "backups", input="secret")
         (node1.folder / "backups/config").unlink()
         node1.skep("backup run", fails="finds no repository")

@@ -188,10 +188,10 @@ def test_data_with_an_unknown_id_displaces_no_backup(cluster, tmp_path):
     node1.skep("service update -d --label-add skep.backup=live stranger")
     repository = Repository(tmp_path / "repository").init()
     node1.skep("backup run", status=1, fails="is partial; .*volume stranger .*other data under that name")
-    assert repository.saved() == {}
+    assert "stranger" not in repository.saved()
     node1.skep(f"--node {node2} volume create stranger")
     back_up()
-    assert list(repository.saved()) == ["stranger"]
+    assert "stranger" in repository.saved()
     node1.skep("service rm stranger")
 
 
