@@ -44,7 +44,7 @@ skep_library(skep_cli_features SOURCES features.cpp LINK skep_cli_commands skep_
 
 skep_library(skep_cli_stack
   SOURCES stack/commands.cpp stack/project_files.cpp stack/rollout.cpp
-    stack/builds.cpp stack/folder_archive.cpp stack/folders.cpp
+    stack/builds.cpp stack/folder_archive.cpp stack/folders.cpp stack/project_folder.cpp stack/upload_names.cpp
   LINK skep_cli_features skep_cli_commands skep_compose PRIVATE_LINK nlohmann_json::nlohmann_json LibArchive::LibArchive OpenSSL::Crypto)
 
 skep_library(skep_cli_import

@@ -59,6 +59,15 @@ struct LoadOptions {
   std::string name{};                     // empty: COMPOSE_PROJECT_NAME, `name:`, or the folder's
 };
 
+// A mount, a config or a secret of a service that is deployed.
+struct DeployedMount {
+  std::string service;  // its full name
+  std::string target;
+  std::string volume{};  // the mount's source; empty if it has none
+  std::string subpath{};
+  std::string folder{};  // the value of its label kStackFolderLabel
+};
+
 struct Project {
   std::string name;
   std::string folder;  // the folder of the project's first file
@@ -68,6 +77,9 @@ struct Project {
   Variables variables;
   std::vector<std::string> inactive;  // the services that profiles leave out
   std::set<std::string> warnings;
+  // What the cluster has, which decides where the project's folders are stored. load() leaves these empty.
+  std::vector<DeployedMount> deployed{};  // of this stack
+  std::set<std::string> volumes{};        // the names of those that exist, or are mounted
 };
 
 // Loads a Compose project. Errors: invalid, with file and line if known; any error of `disk`.

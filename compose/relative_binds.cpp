@@ -1,14 +1,13 @@
 // Translates a bind mount with a relative path. It refers to files on the client, which no node has.
 //
-// A folder becomes a volume with the project's files (core/rules/project_folders.hpp), unless all its
-// mounts are read-only. Then each task gets a copy, which every deploy renews: as configs and secrets
+// A folder becomes a volume with the project's files (core/rules/project_folders.hpp), unless nothing
+// writes to its tree (folder_trees.hpp). Then each task gets a copy, which every deploy renews: as configs and secrets
 // if the files are few and small, or else from a stored image. A single file is taken as read-only,
 // unless it has :rw or looks like data.
 //
 // The rules: docs/reference/compose.md#folders
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
-#include <filesystem>
 #include <nlohmann/json.hpp>
 
 #include "compose/translator.hpp"
@@ -28,33 +27,61 @@ using EntryKind = Disk::Entry::Kind;
 constexpr size_t kFolderFilesMax = 100;
 constexpr size_t kSentMountsMax = 800;
 constexpr size_t kSentBytesMax = 2560 << 10;
-constexpr size_t kPathInNameMax = 40;  // bytes; a config's whole name may have 64, a volume's 128
-
-// A missing path with one of these endings is taken for a file, and any other for a folder.
-constexpr std::string_view kDataEndings = ".db .sqlite .sqlite3";
-constexpr std::string_view kOtherFileEndings =
-    ".conf .cfg .cnf .ini .json .toml .xml .yaml .yml .env .sh .sql .py .js .php .pem .key .crt "
-    ".txt .properties /Caddyfile";
 
 std::string extension_of(const std::string& path) {
   return path.substr(std::min(path.find_last_of("./"), path.size()));
 }
 
-// The path relative to the project's folder, such as "./conf/site.conf".
-std::string in_project(const Translator& stack, const std::string& path) {
-  const std::string relative = std::filesystem::path(path).lexically_relative(stack.project.folder);
-  return relative == "." || relative.starts_with("..") ? relative : "./" + relative;
+// See path_in_label(). A deployed volume keeps its label, because the project's folder may have another
+// name on this computer.
+std::string folder_label(const Project& project, const std::string& top) {
+  const std::string volume = name_for_path(project, top), shown = in_project(project, top);
+  for (const DeployedMount& mount : project.deployed) {
+    if (mount.volume == volume && !mount.folder.empty()) return mount.folder;
+  }
+  if (!(shown + "/").starts_with("../")) return shown;
+  return project.folder.substr(project.folder.rfind('/') + 1) + "/" + shown;
 }
 
-// Names the config or volume that replaces a bind mount of `path`. The name ends in a hash of the
-// path, as in "app_conf-site-conf-1a2b3c". Existing volumes have such names, so never change the
-// scheme.
-std::string name_for_path(const Translator& stack, const std::string& path) {
-  std::string name;
-  for (const unsigned char c : in_project(stack, path)) {
-    if (std::isalnum(c) || !name.empty()) name += std::isalnum(c) ? static_cast<char>(c) : '-';
+// Has the client upload the files of `own` for the volume mount `json`.
+void upload(Translator& stack, const ProjectPath& own, Json& json) {
+  Upload upload{own.path, in_project(stack.project, own.path), "", "", own.is_file};
+  if (!own.top.empty()) {
+    upload.volume = name_for_path(stack.project, own.top);
+    upload.subpath = own.subpath();
+    upload.is_part = own.top != own.path;
+    upload.hollow = own.hollow;
   }
-  return stack.scoped(name.substr(0, kPathInNameMax) + hash_suffix(in_project(stack, path)));
+  if (own.is_file && !upload.is_part) upload.subpath = own.path.substr(own.path.rfind('/') + 1);
+  json["VolumeOptions"]["Labels"][model::kStackFilesLabel] = upload.shown;
+  if (!upload.subpath.empty()) json["VolumeOptions"]["Subpath"] = upload.subpath;
+  stack.uploads[own.path] = std::move(upload);
+}
+
+// Mounts the volume that stands in for `own` at `target`, and returns that mount.
+Json& mount_volume(ServiceDraft& service, const ProjectPath& own, const std::string& target) {
+  const Project& project = service.stack.project;
+  const std::string volume = name_for_path(project, own.top);
+  const bool is_part = own.top != own.path;
+  const bool is_observed =
+      !own.is_file && !own.is_empty && !own.asks_to_write && !is_part && !own.has_parts;
+  const std::string what =
+      is_part        ? " is a part of " + in_project(project, own.top) + ", in the volume "
+      : own.is_empty ? " has no files here, so it becomes the volume "
+      : own.is_written
+          ? " is writable, so it becomes the volume "
+          : " shows what is written there through another mount, so it becomes the volume ";
+  service.detail(in_project(project, own.path) + what + volume +
+                 (is_observed ? ", which counts as data once the program writes to it" : ""));
+  Json& json = add_mount(service, "volume", target);
+  json["Source"] = volume;
+  json["ReadOnly"] = false;
+  json["VolumeOptions"]["Labels"][model::kStackLabel] = project.name;
+  json["VolumeOptions"]["Labels"][model::kStackFolderLabel] = folder_label(project, own.top);
+  if (is_observed) json["VolumeOptions"]["Labels"][model::kStackObservedLabel] = "true";
+  // Only an upload makes the folders that parts and nested volumes need.
+  if (!own.is_empty || is_part || own.hollow.size() > 1) upload(service.stack, own, json);
+  return json;
 }
 
 class RelativeBind {
@@ -65,15 +92,14 @@ class RelativeBind {
         mount_(mount),
         source_(mount.take("source").text),
         target_(mount.take("target").text),
-        shown_(in_project(stack_, source_)),
+        shown_(in_project(stack_.project, source_)),
         read_only_(mount.take("read_only").is_true()) {}
 
   Status translate() {
     mount_.take("type");
     mount_.take("bind");
     SKEP_TRY(check_stays_inside(stack_.disk, stack_.project.folder, source_));
-    SKEP_TRY_ASSIGN(Disk::Entry entry, stack_.disk.inspect(source_));
-    std::erase_if(entry.names, &is_placeholder);
+    SKEP_TRY_ASSIGN(const Disk::Entry entry, stack_.disk.inspect(source_));
     const bool is_missing = entry.kind == EntryKind::missing;
     if (is_missing && mount_["bind.create_host_path"].text == "false")
       return fail(ErrorKind::invalid, shown_ + " doesn't exist; create it, or remove this mount");
@@ -82,32 +108,22 @@ class RelativeBind {
                   shown_ +
                       " is a socket, a device or a broken link, which can't be sent to the nodes; "
                       "use an absolute path and a placement constraint");
-    const std::string ending = extension_of(source_);
-    is_file_ =
-        entry.kind == EntryKind::file ||
-        (is_missing && (is_among(ending, kDataEndings) || is_among(ending, kOtherFileEndings)));
-    if (!is_file_ && entry.names.empty() && !entry.is_unreadable) {
-      use_volume(" has no files here, so it becomes the volume " + name_for_path(stack_, source_));
-      return {};
+    if (stack_.paths.empty()) stack_.paths = lay_out_paths(stack_.project, stack_.disk);
+    const ProjectPath& own = stack_.paths.at(source_);
+    for (const std::string& inner : own.apart) {
+      service_.note(in_project(stack_.project, inner) + " was deployed apart from " + shown_ +
+                    ", so neither sees the other's changes; `skep stack rm` and a new deploy join "
+                    "them, with their data");
     }
-    if (is_missing) {
+    if (is_missing && own.is_file)
       service_.note(shown_ + " doesn't exist, so an empty file takes its place");
-      files_.push_back({source_, {.mode = 0444}});
-      looks_like_data_ = true;
-    } else if (is_file_ || !any_mount(&may_write)) {
-      SKEP_TRY(survey(source_));
+    if (own.top.empty()) return send_copy(own);
+    mount_volume(service_, own, target_)["ReadOnly"] = read_only_;
+    for (const std::string& inner : own.nested) {
+      const std::string target = target_inside(target_, source_, inner);
+      if (!is_covered(service_.node, target_, target))
+        mount_volume(service_, stack_.paths.at(inner), target)["ReadOnly"] = read_only_;
     }
-    if (!stack_.is_written.emplace(source_, is_written()).first->second) {
-      send_copy();
-      return {};
-    }
-    const std::string volume = name_for_path(stack_, source_);
-    const bool is_observed = !is_file_ && !any_mount(&asks_to_write);
-    Json& json =
-        use_volume(" is writable, so it becomes the volume " + volume +
-                   (is_observed ? ", which counts as data once the program writes to it" : ""));
-    if (is_observed) json["VolumeOptions"]["Labels"][model::kStackObservedLabel] = "true";
-    upload(json, volume);
     return {};
   }
 
@@ -128,7 +144,6 @@ class RelativeBind {
     for (const Node& other : service_.node["volumes"]) {
       if (&other != &mount_ && other["target"].text == target_of(path)) return {};  // it is hidden
     }
-    looks_like_data_ |= path.ends_with("/acme.json") || extension_of(path).starts_with(".sqlite");
     fits_ = fits_ && ++entries_ <= kFolderFilesMax;
     if (!fits_) return {};
     SKEP_TRY_ASSIGN(const Disk::Entry entry, stack_.disk.inspect(path));
@@ -143,14 +158,8 @@ class RelativeBind {
     const Result<std::string> data = stack_.disk.read(path);
     if (!data) {
       fits_ = false;
-      looks_like_data_ |= is_among(extension_of(path), kDataEndings);
       return data.error().kind == ErrorKind::too_large ? Status() : fail(data.error());
     }
-    // A text file that ends in .db is usually a DNS zone.
-    const bool is_database =
-        is_among(extension_of(path), kDataEndings) && data->find('\0') != data->npos;
-    looks_like_data_ |=
-        (is_file_ && (data->empty() || is_database)) || data->starts_with("SQLite format");
     // Send a file that looks confidential as a secret instead of a config, because the API lets
     // clients read a config's data.
     const bool is_secret =
@@ -160,53 +169,12 @@ class RelativeBind {
     return {};
   }
 
-  static bool may_write(const Node& mount) { return !mount["read_only"].is_true(); }
-  static bool asks_to_write(const Node& mount) { return mount["read_only"] && may_write(mount); }
-
-  // Whether `test` holds for any mount of this path, in any service.
-  bool any_mount(bool (*test)(const Node& mount)) const {
-    for (const Node& service : stack_.project.tree["services"]) {
-      for (const Node& mount : service["volumes"]) {
-        const Node& source = mount["source"];
-        if (source.was_relative && source.text == source_ && test(mount)) return true;
-      }
+  Status send_copy(const ProjectPath& own) {
+    if (own.is_missing) {
+      files_.push_back({source_, {.mode = 0444}});
+    } else {
+      SKEP_TRY(survey(source_));
     }
-    return false;
-  }
-
-  // Whether any service may write to the files. Those that only read must then see what it writes.
-  // Compose files seldom give :ro to a single file, and most are settings.
-  bool is_written() const {
-    return any_mount(is_file_ && !looks_like_data_ ? &asks_to_write : &may_write);
-  }
-
-  // Mounts the volume that stands in for the path. `why` continues a note that begins with the path.
-  Json& use_volume(const std::string& why) {
-    Json& json = add_mount(service_, "volume", target_);
-    json["Source"] = name_for_path(stack_, source_);
-    json["ReadOnly"] = read_only_;
-    json["VolumeOptions"]["Labels"][model::kStackLabel] = stack_.project.name;
-    json["VolumeOptions"]["Labels"][model::kStackFolderLabel] = shown_;
-    service_.detail(shown_ + why);
-    for (const Node& other : stack_.project.tree["services"]) {
-      for (const Node& inner : other["volumes"]) {
-        if (inner["source"].text.starts_with(source_ + "/"))
-          service_.note(in_project(stack_, inner["source"].text) +
-                        " is stored apart, so its changes aren't seen inside " + shown_);
-      }
-    }
-    return json;
-  }
-
-  // Has the client upload the files for the volume mount `json`.
-  void upload(Json& json, const std::string& volume) {
-    const std::string subpath = is_file_ ? source_.substr(source_.rfind('/') + 1) : "";
-    json["VolumeOptions"]["Labels"][model::kStackFilesLabel] = shown_;
-    if (is_file_) json["VolumeOptions"]["Subpath"] = subpath;
-    stack_.uploads[source_] = {source_, shown_, volume, subpath};
-  }
-
-  void send_copy() {
     service_.detail(shown_ +
                     " is sent as a read-only copy; a deploy after an edit rolls the service" +
                     (read_only_ ? "" : "; add :rw if the program writes there"));
@@ -216,21 +184,22 @@ class RelativeBind {
     if (!fits_ || bytes > kSentBytesMax || stack_.sent_mounts + files_.size() > kSentMountsMax) {
       Json& json = add_mount(service_, "volume", target_);
       json["ReadOnly"] = true;
-      upload(json, "");
-      return;
+      upload(stack_, own, json);
+      return {};
     }
     stack_.sent_bytes = bytes;
     stack_.sent_mounts += files_.size();
     // A folder's files are mounted on top of a read-only tmpfs. The tmpfs hides the image's own files
     // in that folder, as the bind mount would. It also makes writes fail, which would otherwise be
     // silently lost.
-    if (!is_file_) add_mount(service_, "tmpfs", target_)["ReadOnly"] = true;
+    if (!own.is_file) add_mount(service_, "tmpfs", target_)["ReadOnly"] = true;
     for (const File& file : files_) send_file(file);
+    return {};
   }
 
   void send_file(const File& file) {
     const std::string object_type = file.is_secret ? "Secret" : "Config",
-                      name = name_for_path(stack_, file.path);
+                      name = name_for_path(stack_.project, file.path);
     if (stack_.sent_paths.insert(file.path).second) {
       Json& object = stack_.deploy[object_type + "s"].emplace_back();
       object["Name"] = name;
@@ -252,12 +221,10 @@ class RelativeBind {
   const Node& mount_;
   const std::string source_, target_, shown_;
   const bool read_only_;
-  bool is_file_ = false;
   // What survey() has found.
   std::vector<File> files_;
   size_t entries_ = 0;
   bool fits_ = true;                // into configs and secrets
-  bool looks_like_data_ = false;    // an empty file, or a database
   bool in_private_folder_ = false;  // it has met a folder that other users can't enter
 };
 

@@ -25,10 +25,16 @@ struct Build {
 // A folder or file of the project that must reach the nodes as a stored image. Its mounts have the
 // label kStackFilesLabel with the value `shown`, which the client replaces with that image's name.
 struct Upload {
-  std::string path;     // absolute; if nothing is there, it stands for an empty file
-  std::string shown;    // relative to the project: "./dags"
-  std::string volume;   // the volume that gets it; empty if each task gets a read-only copy
-  std::string subpath;  // a file's name in the image; empty for a folder
+  std::string path;    // absolute; if nothing is there, it stands for an empty file
+  std::string shown;   // relative to the project: "./dags"
+  std::string volume;  // the volume that gets it; empty if each task gets a read-only copy
+  std::string
+      subpath;  // its path in the image and the volume; empty for a folder that is all of it
+  bool is_file = false;
+  bool is_part = false;  // the volume is that of a folder above it (folder_trees.hpp)
+  // The paths in the image that are empty, whatever this computer has there, and whether each is a file.
+  // They have the form of `subpath`.
+  std::map<std::string, bool> hollow{};
 };
 
 struct Translation {
@@ -46,6 +52,11 @@ std::string note_hash(const std::string& note);
 // Whether a file holds keys or passwords, and so must travel as a secret: an `.env` file, Traefik's
 // acme.json, or one with a private key.
 bool is_confidential(const std::string& path, std::string_view data);
+
+// The path in a value of the label kStackFolderLabel, relative to its project. Another project may mount a path
+// outside this one's folder. So such a value begins with that folder's name, as in "shop/../media", unless
+// version 1.0 has written it.
+std::string path_in_label(const std::string& label);
 
 // Whether the file only makes git keep its folder, as .gitkeep does.
 bool is_placeholder(const std::string& path);

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "compose/fields.hpp"
+#include "compose/folder_trees.hpp"
 #include "compose/translate.hpp"
 
 namespace skep::compose {
@@ -23,7 +24,7 @@ struct Translator {
   size_t sent_bytes = 0,
          sent_mounts = 0;  // the size of those files, and how often they are mounted
   std::map<std::string, Upload> uploads{};     // by path
-  std::map<std::string, bool> is_written{};    // by path: decided once, for all of its mounts
+  ProjectPaths paths{};                        // empty until the first of them is translated
   std::optional<std::string> sign_of_swarm{};  // in the whole file; unset until it was looked for
   Budget budget{};
 

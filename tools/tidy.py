@@ -372,6 +372,7 @@ FOREIGN_TEXT = {
     "cli/client/http.cpp": "dockerd",
     "cli/client/registry_login.cpp": "Docker's credential helpers",
     "cli/client/ssh.cpp": "ssh",
+    "compose/folder_trees.cpp": "the contents of a project's files",
     "compose/relative_binds.cpp": "the contents of a project's files",
     "core/model/codec/early.cpp": "the errors of tasks, as skep stored them before 1.0.0",
     "features/https/daemon/acme.cpp": "uacme",

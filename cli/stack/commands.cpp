@@ -53,7 +53,7 @@ Result<Json> stack_objects(const Daemon& daemon, const std::string& stack, const
 struct DeployOptions {
   ProjectOptions project;
   WaitOptions wait;
-  Strings refill;
+  Strings refill, keep;
   bool prune = false, with_login = false, build = false, no_rollback = false;
   std::optional<std::string> resolve_image, builder, message;
 };
@@ -176,11 +176,7 @@ class StackClient {
       if (const auto tasks = folded_tasks({"service=" + rollout.culprit()}))
         print_last_failures(daemon_, *tasks, {});
     }
-    for (const Json& task : last_tasks) {
-      const auto refusal = condition_text(task, model::ConditionKind::edit_refused);
-      if (refusal && (!end || text_at(task, "/DesiredState") == "running"))
-        warn(refused_edit_warning(*refusal));
-    }
+    const Status arrived = check_files(last_tasks);
     if (!end) return fail(end.error());
     if (*end == ProgressEnd::waiting) {
       say("It goes on in the background, and won't be rolled back. See `skep stack ps " + name_ +
@@ -188,6 +184,7 @@ class StackClient {
       return kInterruptedCode;
     }
     SKEP_TRY(check_still_newest());
+    SKEP_TRY(arrived);
     const Strings& down = rollout.passed_over();
     tell("Stack " + name_ + (kind == Rollout::Kind::deploy ? " is up, at" : " is rolled back, as") +
          " revision " + compact(answer_["Revision"]) +
@@ -265,6 +262,25 @@ class StackClient {
   }
 
  private:
+  // Fails if a task that this command has started lacks some of its uploaded files. The program may have
+  // changed them after the deploy's check, and a rollback has no such check.
+  Status check_files(const Json& tasks) {
+    Status all;
+    for (const Json& task : tasks) {
+      const auto refusal = condition_text(task, model::ConditionKind::edit_refused);
+      const std::string state = text_at(task, "/Status/State");
+      if (!refusal || (text_at(task, "/DesiredState") == "shutdown" && state != "complete"))
+        continue;
+      const auto is_same = [&](const Json& old) { return old["ID"] == task["ID"]; };
+      if (std::none_of(tasks_before_.begin(), tasks_before_.end(), is_same)) {
+        all = fail(ErrorKind::conflict, refused_edit_text(*refusal));
+      } else if (state == "running") {
+        warn(refused_edit_text(*refusal) + "; deploy from a checkout that has them");
+      }
+    }
+    return all;
+  }
+
   // Returns the exit code, or nullopt if the stack has no volumes.
   Result<std::optional<int>> remove_volumes() const {
     SKEP_TRY_ASSIGN(
@@ -441,6 +457,11 @@ Result<Json> send_project(const DeployOptions& options, const compose::Project& 
                                     : commit_in(project.folder);
   body["ResolveImage"] = "never";
   // A mistake should show before a long build or upload.
+  if (Json trial = body; !translation.builds.empty() && !translation.uploads.empty()) {
+    const FolderOptions check{options.refill, options.keep, /*dry_run=*/true, /*quiet=*/true};
+    SKEP_TRY(
+        send_folders(daemon, project, translation.uploads, check, stack.services_before(), trial));
+  }
   if (!translation.builds.empty() || !translation.uploads.empty())
     SKEP_TRY(
         daemon.post("/skep/v1/stacks/" + url_escape(project.name) + "/deploy?dry-run=1", body));
@@ -450,7 +471,7 @@ Result<Json> send_project(const DeployOptions& options, const compose::Project& 
 
   SKEP_TRY(stack.note_running());  // again, because a build may take long
   if (!options.wait.dry_run) SKEP_TRY(find_filled_volumes(daemon, body["Services"], stack));
-  FolderOptions folders{options.refill, options.wait.dry_run, options.wait.quiet};
+  FolderOptions folders{options.refill, options.keep, options.wait.dry_run, options.wait.quiet};
   const auto upload_and_send = [&](Json request) -> Status {
     SKEP_TRY_ASSIGN(const Strings warnings,
                     send_folders(daemon, project, translation.uploads, folders,
@@ -470,9 +491,10 @@ Result<Json> send_project(const DeployOptions& options, const compose::Project& 
 
 Result<int> deploy_project(const DeployOptions& options, const Strings& arguments,
                            const Daemon& daemon) {
-  SKEP_TRY_ASSIGN(const compose::Project project, options.project.load(arguments));
+  SKEP_TRY_ASSIGN(compose::Project project, options.project.load(arguments));
   StackClient stack(daemon, project.name, options.wait);
-  const Status reached = stack.note_running();
+  Status reached = stack.note_running();
+  if (reached) reached = find_deployed_folders(daemon, stack.services_before(), project);
   std::set<std::string> for_one_machine;
   for (const Json& service : stack.services_before()) {
     if (text_at(service, std::string("/Spec/Labels/") + model::kWrittenForLabel) == "machine")
@@ -509,7 +531,9 @@ void add_deploy(const Command& group, const Daemon& daemon) {
   command.flag("--dry-run", options.wait.dry_run, "Only show what would change");
   command.flag("--prune", options.prune, "Remove the services that aren't in the file");
   command.list("--refill", options.refill, "list",
-               "Replace all data in the volume of this writable ./path with your files");
+               "Replace all that the program has written at this ./path with your files");
+  command.list("--keep", options.keep, "list",
+               "Keep the program's version of the files at this ./path that you have both changed");
   command.flag("--no-rollback", options.no_rollback, "Leave a failed deploy as it is");
   command.flag("--with-registry-auth", options.with_login,
                "Send your registry logins to the nodes");

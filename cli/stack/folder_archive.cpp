@@ -20,7 +20,7 @@ namespace {
 // Every manager stores the files, and every deploy reads them all.
 constexpr off_t kUploadBytesMax = 1 << 30;
 constexpr size_t kUploadFilesMax = 100'000;
-constexpr off_t kUploadPieceBytes = 512 << 10;  // more than kKeysBytesMax
+constexpr off_t kUploadPieceBytes = 512 << 10;  // more than kKeysBytesMax; see FileHash::add()
 constexpr size_t kVersionDigits = 24;
 constexpr size_t kKeysBytesMax = 480 << 10;  // fits a secret
 
@@ -49,25 +49,46 @@ Result<FileList> list_upload(const compose::Upload& upload) {
                     " is too large to send, with over 1 GiB or 100000 files; use a named volume, "
                     "and fill it with `skep volume restore`");
   };
+  const auto name_of = [](const std::string& subpath) {
+    return subpath.empty() ? "." : "./" + subpath;
+  };
+  const auto add_folders_above = [&](std::string name) {
+    while (name != ".") {
+      name.resize(name.rfind('/'));
+      if (!files.contains(name)) files[name].about.st_mode = S_IFDIR | 0755;
+    }
+  };
+  constexpr mode_t kEmptyFile =
+      S_IFREG | 0600;  // Traefik refuses an acme.json that others can read
+  for (const auto& [subpath, is_file] : upload.hollow) {
+    files[name_of(subpath)].about.st_mode = is_file ? kEmptyFile : S_IFDIR | 0755;
+    add_folders_above(name_of(subpath));
+  }
+  if (upload.hollow.contains(upload.subpath)) return files;
   ListedFile top{upload.path};
   if (::stat(top.path.c_str(), &top.about) != 0) {
-    if (errno != ENOENT || upload.subpath.empty()) return cant_read(top.path, errno);
-    top.about.st_mode = S_IFREG | 0600;  // Traefik refuses an acme.json that others can read
+    if (errno != ENOENT || !upload.is_file) return cant_read(top.path, errno);
+    top.about.st_mode = kEmptyFile;
   }
-  files["."].about.st_mode = S_IFDIR | 0755;  // around a single file
-  SKEP_TRY(add(upload.subpath.empty() ? "." : "./" + upload.subpath, top));
-  if (!upload.subpath.empty()) return files;
+  add_folders_above(name_of(upload.subpath));
+  SKEP_TRY(add(name_of(upload.subpath), top));
+  if (upload.is_file) return files;
   std::error_code error;
   ListedFile file = top;
   for (std::filesystem::recursive_directory_iterator next(top.path, error), end;
        !error && next != end; next.increment(error)) {
     file = ListedFile{next->path().string()};
+    const std::string name =
+        name_of(upload.subpath) + "/" + next->path().lexically_relative(top.path).string();
+    if (upload.hollow.contains(name.substr(2))) {
+      next.disable_recursion_pending();
+      continue;
+    }
     if (::lstat(file.path.c_str(), &file.about) != 0) return cant_read(file.path, errno);
     const mode_t mode = file.about.st_mode;
     if (S_ISLNK(mode)) file.link = std::filesystem::read_symlink(file.path, error).string();
     if (error) break;
-    if (S_ISREG(mode) || S_ISDIR(mode) || S_ISLNK(mode))
-      SKEP_TRY(add("./" + next->path().lexically_relative(top.path).string(), file));
+    if (S_ISREG(mode) || S_ISDIR(mode) || S_ISLNK(mode)) SKEP_TRY(add(name, file));
   }
   if (error) return cant_read(file.path, error.value());
   return files;
@@ -77,7 +98,7 @@ Result<FileList> list_upload(const compose::Upload& upload) {
 // needs the hash of the bytes in between.
 class LayerWriter {
  public:
-  explicit LayerWriter(uint32_t own_uid) : own_uid_(own_uid) {}
+  LayerWriter(uint32_t own_uid, std::string salt) : own_uid_(own_uid), salt_(std::move(salt)) {}
 
   Status open(int file) {
     SKEP_TRY(zstd_.open(file));
@@ -90,6 +111,7 @@ class LayerWriter {
     archive_entry* const header = archive_entry_clear(header_.get());
     archive_entry_copy_stat(header, &file.about);
     archive_entry_set_pathname(header, name.c_str());
+    if (name == ".") archive_entry_set_uname(header, salt_.c_str());  // nodes go by the number
     if (!file.link.empty()) archive_entry_set_symlink(header, file.link.c_str());
     return written(archive_write_header(tar_.get(), header));
   }
@@ -122,6 +144,7 @@ class LayerWriter {
 
   using Archive = std::unique_ptr<archive, decltype(&archive_write_free)>;
   const uint32_t own_uid_;
+  const std::string salt_;
   Sha256 hash_;
   ZstdWriter zstd_;
   Status compressed_;                                      // the outcome of its last write
@@ -168,6 +191,7 @@ Result<FolderContents> read_upload(const compose::Upload& upload, uint32_t own_u
   std::string keys;
   std::vector<std::string> key_names;
   bool has_files = false;
+  archiver::UploadList list;
   for (const auto& [name, file] : files) {
     off_t left = file.about.st_size;
     const Descriptor input(left == 0 ? -1 : ::open(file.path.c_str(), O_RDONLY | O_CLOEXEC));
@@ -183,24 +207,29 @@ Result<FolderContents> read_upload(const compose::Upload& upload, uint32_t own_u
     SKEP_TRY_ASSIGN(std::string piece, next_piece());
     // A large file that merely contains a key, such as a database, is no key.
     const bool is_key = !piece.empty() && compose::is_confidential(name, left == 0 ? piece : "");
-    has_files |= !S_ISDIR(file.about.st_mode) && !compose::is_placeholder(name);
+    const bool is_hollow = name != "." && upload.hollow.contains(name.substr(2));
+    has_files |= !S_ISDIR(file.about.st_mode) && !compose::is_placeholder(name) && !is_hollow;
     if (is_key) SKEP_TRY(add_key(name, file, piece, own_uid, keys));
     if (is_key) key_names.push_back(name);
-    if (is_key && with_keys == WithKeys::no) continue;
+    LayerWriter* const output = is_key && with_keys == WithKeys::no ? nullptr : layer;
     if (!is_key)
       version.add(fmt::format("{} {} ", file.about.st_mode & (S_IFMT | S_IRWXU | S_IRWXO),
                               file.about.st_size) +
                   name + '\0' + file.link + '\0');
-    if (layer) SKEP_TRY(layer->begin_file(name, file));
+    if (output) SKEP_TRY(output->begin_file(name, file));
+    archiver::FileHash hash(name, file.link);
+    uint64_t size = 0;
     while (!piece.empty()) {
       if (!is_key) version.add(piece);
-      if (layer) SKEP_TRY(layer->write(piece));
+      hash.add(piece, std::exchange(size, size + piece.size()));
+      if (output) SKEP_TRY(output->write(piece));
       SKEP_TRY_ASSIGN(piece, next_piece());
     }
+    list[name] = {S_ISDIR(file.about.st_mode), size + file.link.size(), hash.value()};
   }
   if (!keys.empty()) keys.append(1024, '\0');  // a tar's end
   return FolderContents{version.finish().substr(0, kVersionDigits), std::move(keys),
-                        std::move(key_names), has_files};
+                        std::move(key_names), has_files, std::move(list)};
 }
 
 }  // namespace
@@ -209,10 +238,11 @@ Result<FolderContents> read_folder(const compose::Upload& upload, uint32_t own_u
   return read_upload(upload, own_uid, nullptr, WithKeys::no);
 }
 
-Result<FolderArchive> pack_folder(const compose::Upload& upload, uint32_t own_uid, WithKeys keys) {
+Result<FolderArchive> pack_folder(const compose::Upload& upload, uint32_t own_uid, WithKeys keys,
+                                  const std::string& salt) {
   FolderArchive packed;
   SKEP_TRY_ASSIGN(packed.file, unnamed_file());
-  LayerWriter layer(own_uid);
+  LayerWriter layer(own_uid, salt);
   SKEP_TRY(layer.open(packed.file.get()));
   SKEP_TRY_ASSIGN(const FolderContents contents, read_upload(upload, own_uid, &layer, keys));
   packed.version = contents.version;

@@ -7,6 +7,7 @@
 #pragma once
 
 #include "compose/translate.hpp"
+#include "lib/archive/upload_list.hpp"
 #include "sdk/os/descriptor.hpp"
 
 namespace skep::cli {
@@ -19,8 +20,9 @@ struct FolderContents {
   // A plain tar of the files that hold keys or passwords (compose::is_confidential()), for a secret.
   // It is the same for every checkout, and empty if there are no such files.
   std::string keys;
-  std::vector<std::string> key_names;  // of the files in `keys`, below the folder
+  std::vector<std::string> key_names;  // of the files in `keys`, as in the archive
   bool has_files = false;              // other than folders, and placeholders such as .gitkeep
+  archiver::UploadList files{};        // with the keys
 };
 // Reads the files. Those of the user `own_uid` become root's, since that number means nothing on a
 // node; others keep their owners. Errors: invalid if a file can't be read; too_large.
@@ -32,8 +34,9 @@ struct FolderArchive {
   std::string diff_id;  // the digest of the uncompressed tar
 };
 
-// Packs the files. Errors: those of read_folder(); internal if the disk is full.
+// Packs the files. `salt` changes the archive's digests, but no file. Errors: those of read_folder(); internal if the disk is full.
 enum class WithKeys : uint8_t { no, yes };
-Result<FolderArchive> pack_folder(const compose::Upload& upload, uint32_t own_uid, WithKeys keys);
+Result<FolderArchive> pack_folder(const compose::Upload& upload, uint32_t own_uid, WithKeys keys,
+                                  const std::string& salt);
 
 }  // namespace skep::cli

@@ -1,65 +1,30 @@
-// Compares a project's folders with their volumes, uploads them, and refills volumes.
+// Checks a project's folders against the cluster, and writes their uploads into the deploy request.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/stack/folders.hpp"
 
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
-#include "cli/client/volume_data.hpp"
-#include "cli/commands/image_files.hpp"
 #include "cli/commands/stored_images.hpp"
 #include "cli/output/terminal.hpp"
-#include "cli/stack/folder_archive.hpp"
 #include "cli/stack/project_files.hpp"
-#include "core/base/base64.hpp"
+#include "cli/stack/project_folder.hpp"
+#include "compose/folder_trees.hpp"
 #include "core/model/stack.hpp"
-#include "core/rules/local_volumes.hpp"
 #include "core/rules/mounts.hpp"
 #include "core/rules/project_folders.hpp"
-#include "lib/os_error.hpp"
-#include "sdk/os/files.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::cli {
 namespace {
 
-constexpr size_t kLayerPieceBytes = 256 << 10;
-// On the secret with an upload's keys: their paths, one in each line, as far as they fit.
-constexpr char kKeyNamesLabel[] = "com.docker.compose.files";
-constexpr size_t kKeyNamesBytesMax = 2048;
-constexpr char kMountsPointer[] = "/TaskTemplate/ContainerSpec/Mounts";
+constexpr size_t kConflictsShownMax = 20;
 
-std::string sha256_of(const std::string& text) {
-  Sha256 hash;
-  hash.add(text);
-  return hash.finish();
+using Folders = std::map<std::string, ProjectFolder>;  // by absolute path
+
+std::string label_of(const Json& mount, const char* name) {
+  return text_at(mount, std::string("/VolumeOptions/Labels/") + name);
 }
-
-// The start of the names of a stack's images. A stack's name need not be valid in an image's name.
-std::string folder_image_prefix(const std::string& stack) {
-  std::string word = model::lower_case(stack);
-  std::erase_if(word, [](unsigned char c) { return !std::isalnum(c); });
-  return "skep.invalid/" + word + (word.empty() ? "" : "_") + sha256_of(stack).substr(0, 8) + ":";
-}
-
-std::string files_label_of(const Json& mount) {
-  return text_at(mount, std::string("/VolumeOptions/Labels/") + model::kStackFilesLabel);
-}
-
-// The name of the secret with the keys of the upload for `mount`, a mount of `spec`; "" without one.
-std::string keys_secret_of(const Json& spec, const Json& mount) {
-  for (const Json& secret : array_at(spec, "/TaskTemplate/ContainerSpec/Secrets")) {
-    if (text_at(secret, "/File/Name") == model::upload_secret_target(text_at(mount, "/Target")))
-      return text_at(secret, "/SecretName");
-  }
-  return "";
-}
-
-// The files that a mount gets.
-struct MountedFiles {
-  std::string image{};   // empty for a volume that began without files
-  std::string secret{};  // empty if none of them is a key
-};
 
 void give_files(const MountedFiles& files, Json& spec, Json& mount) {
   Json& labels = mount["VolumeOptions"]["Labels"];
@@ -76,216 +41,6 @@ void give_files(const MountedFiles& files, Json& spec, Json& mount) {
   spec["TaskTemplate"]["ContainerSpec"]["Secrets"].push_back(
       {{"SecretName", files.secret}, {"File", file}});
 }
-
-// One folder or file of a project, on its way to the cluster.
-class ProjectFolder {
- public:
-  ProjectFolder(const Daemon& daemon, const compose::Project& project,
-                const compose::Upload& upload)
-      : daemon_(daemon), project_(project), upload_(upload) {}
-
-  // Reads the files, and finds their volumes. `deployed` has the stack's services. Changes nothing.
-  Status examine(const Json& deployed, Strings& warnings) {
-    if (!upload_.volume.empty()) SKEP_TRY(find_sites(deployed));
-    SKEP_TRY_ASSIGN(const compose::Disk::Entry top, LocalDisk().inspect(project_.folder));
-    own_uid_ = top.uid;
-    const Result<FolderContents> contents = read_folder(upload_, own_uid_);
-    if (contents) contents_ = *contents;
-    name_ = folder_image_prefix(project_.name) + contents_.version;
-    if (!deployed_ || refills) return contents.map([](const auto&) {});
-    const bool differs = !contents || !deployed_->image.starts_with(name_);
-    // Another checkout lacks what git ignores. That is no edit.
-    keeps_deployed_ = (differs && may_have_volume() && ::access(upload_.path.c_str(), F_OK) != 0) ||
-                      (contents && !contents->has_files);
-    if (contents && !keeps_deployed_) {
-      SKEP_TRY_ASSIGN(const std::string missing, missing_key());
-      keeps_keys_ = !missing.empty();
-      if (keeps_keys_)
-        warnings.push_back(missing +
-                           " doesn't exist here, so the deployed keys and .env files of " +
-                           upload_.shown + " stay; to remove it, put an empty file in its place");
-    }
-    if (!differs || keeps_deployed_) return {};
-    const std::string why = why_taken();
-    keeps_deployed_ = !why.empty();
-    if (!keeps_deployed_) return contents.map([](const auto&) {});
-    warnings.push_back(refused_edit_warning(upload_.shown + ": " + why));
-    return {};
-  }
-
-  // Whether a node has the volume, or may have it. Requires: find_sites() has succeeded.
-  bool may_have_volume() const { return !sites_.empty() || !all_answered_; }
-
-  // The part of examine() that needs no files.
-  Status find_sites(const Json& deployed) {
-    SKEP_TRY_ASSIGN(const std::set<std::string> nodes, find_users(deployed));
-    for (const std::string& node : nodes) {
-      const Result<VolumeSite> site = volume_on(daemon_, node, upload_.volume);
-      if (!site && site.error().kind != ErrorKind::not_found) all_answered_ = fail(site.error());
-      if (site && site->exists() && site->kind != VolumeSite::Kind::spare) sites_.push_back(*site);
-    }
-    if (refills) SKEP_TRY(all_answered_);
-    return {};
-  }
-
-  // Returns the files for the folder's mounts. Uploads their image if need be, and adds their secret to
-  // the deploy request `body`.
-  Result<MountedFiles> provide(const FolderOptions& options, Json& body) {
-    if (keeps_deployed_) return *deployed_;
-    MountedFiles files{.secret = keeps_keys_ ? deployed_->secret : ""};
-    if (!contents_.keys.empty() && !keeps_keys_) {
-      std::string names;
-      for (const std::string& name : contents_.key_names) {
-        if (names.size() + name.size() < kKeyNamesBytesMax) names += name + "\n";
-      }
-      files.secret = project_.name.substr(0, 40) + "_keys-" +
-                     sha256_of(project_.name + upload_.shown).substr(0, 8);
-      body["Secrets"].push_back({{"Name", files.secret},
-                                 {"Labels", {{kKeyNamesLabel, names}}},
-                                 {"Data", model::to_base64(contents_.keys)}});
-    }
-    SKEP_TRY_ASSIGN(files.image, stored_image());
-    if (files.image != name_) return files;
-    if (!options.quiet)
-      say("upload " + upload_.shown + " as a stored image, which isn't encrypted");
-    if (options.dry_run) return files;
-    if (const Status pushed = push(); !pushed)
-      return fail(pushed.error().within("can't upload " + upload_.shown));
-    SKEP_TRY_ASSIGN(files.image, stored_image());
-    if (files.image != name_) return files;
-    return fail(ErrorKind::not_found, "the upload of " + upload_.shown + " was removed meanwhile");
-  }
-
-  // Replaces the data of each volume, while the tasks that mount it are stopped.
-  Status refill(const FolderOptions& options) {
-    for (const VolumeSite& site : sites_) {
-      if (!options.quiet) say("refill volume " + site.name + " on " + site.hostname);
-      if (options.dry_run) continue;
-      const std::string loss = "This deletes all data in " + upload_.shown + " on " +
-                               site.hostname + ", and no rollback brings it back.";
-      if (is_terminal(STDIN_FILENO) && !confirmed(loss.c_str()))
-        return fail(ErrorKind::cancelled,
-                    upload_.shown + " wasn't refilled, and nothing was deployed");
-      SKEP_TRY_ASSIGN(const FolderArchive archive, packed(WithKeys::yes));
-      const std::string id =
-          model::upload_id(name_, contents_.keys.empty() ? "" : sha256_of(contents_.keys));
-      const VolumeLease::Wish wish{.volumes = {site.name},
-                                   .node = site.node,
-                                   .purpose = "a refill",
-                                   .stops_users = true,
-                                   .writes = true};
-      SKEP_TRY_ASSIGN(const VolumeLease lease, VolumeLease::take(daemon_, wish));
-      SKEP_TRY(lease.wait());
-      SKEP_TRY(site.daemon.upload_file(site.path("refill?upload=" + url_escape(id)),
-                                       archive.file.get()));
-      SKEP_TRY(lease.end());
-    }
-    return {};
-  }
-
-  bool refills = false;  // the user has asked for refill(); set it before any call
-
- private:
-  // Returns the nodes on which the managers know that tasks have used the volume. Other nodes aren't
-  // asked, because a hostile one could get the files by pretending to have the volume.
-  Result<std::set<std::string>> find_users(const Json& deployed) {
-    std::set<std::string> nodes, former;
-    SKEP_TRY_ASSIGN(const Json records,
-                    daemon_.get("/skep/v1/volume-nodes?volume=" + url_escape(upload_.volume)));
-    for (const Json& record : records) nodes.insert(text_at(record, "/Node"));
-    for (const Json& service : deployed) {
-      for (const Json& mount : array_at(value_at(service, "/Spec"), kMountsPointer)) {
-        if (text_at(mount, "/Source") != upload_.volume) continue;
-        deployed_ = {files_label_of(mount), keys_secret_of(value_at(service, "/Spec"), mount)};
-        // There is no record for a global service, an unwritten folder, or a task that couldn't start.
-        SKEP_TRY_ASSIGN(const std::string filter,
-                        filters_value({"service=" + text_at(service, "/ID")}));
-        SKEP_TRY_ASSIGN(const Json tasks, daemon_.get("/tasks?filters=" + filter));
-        for (const Json& task : tasks)
-          (text_at(task, "/DesiredState") == "shutdown" ? former : nodes)
-              .insert(text_at(task, "/NodeID"));
-      }
-    }
-    nodes.erase("");
-    former.erase("");
-    return nodes.empty() ? former : nodes;
-  }
-
-  // Returns the path of a deployed key or .env file that is missing on this computer, or "".
-  Result<std::string> missing_key() const {
-    if (deployed_->secret.empty() || !upload_.subpath.empty()) return "";
-    SKEP_TRY_ASSIGN(const Json secret, daemon_.get("/secrets/" + url_escape(deployed_->secret)));
-    for (const std::string& name :
-         model::split(text_at(secret, std::string("/Spec/Labels/") + kKeyNamesLabel), '\n')) {
-      if (!name.empty() && ::access((upload_.path + "/" + name).c_str(), F_OK) != 0)
-        return upload_.shown + model::clean_path("/" + name);
-    }
-    return "";
-  }
-
-  // Why the files have become the program's on all nodes that have the volume. Empty if one of those
-  // would take an edit, or doesn't answer: it then decides when it gets the task.
-  std::string why_taken() const {
-    std::string why;
-    for (const VolumeSite& site : sites_) {
-      why = text_at(site.daemon.get(site.path("folder")).value_or(Json()), "/TakenBecause");
-      if (why.empty()) break;
-    }
-    return why;
-  }
-
-  // The image's name, followed by its digest if a manager has it.
-  Result<std::string> stored_image() const {
-    SKEP_TRY_ASSIGN(const Json images,
-                    daemon_.get(kStoredImagesPath + ("?stack=" + url_escape(project_.name))));
-    for (const Json& image : images) {
-      if (text_at(image, "/Name") == name_ && !flag_at(image, "/Replaced") &&
-          integer_at(image, "/Copies") > 0)
-        return name_ + "@" + text_at(image, "/Digest");
-    }
-    return name_;
-  }
-
-  // Packs the files. The archive's descriptor is positioned at its start.
-  Result<FolderArchive> packed(WithKeys keys) const {
-    SKEP_TRY_ASSIGN(FolderArchive archive, pack_folder(upload_, own_uid_, keys));
-    if (archive.version != contents_.version)
-      return fail(ErrorKind::busy,
-                  upload_.shown + " is changing; stop the program that writes there");
-    if (::lseek(archive.file.get(), 0, SEEK_SET) != 0) return fail_errno("can't read an archive");
-    return Result<FolderArchive>(std::move(archive));
-  }
-
-  Status push() {
-    SKEP_TRY_ASSIGN(const FolderArchive archive, packed(WithKeys::no));
-    const auto next = [file = archive.file.get()] {
-      return or_error(ErrorKind::internal, os::read_up_to(file, kLayerPieceBytes, "an archive"));
-    };
-    ImageFiles blobs;
-    SKEP_TRY_ASSIGN(const std::string layer, blobs.add_blob(next));
-    Json config = Json::parse(R"({"os": "linux", "config": {}, "rootfs": {"type": "layers"}})");
-    config["rootfs"]["diff_ids"].push_back(archive.diff_id);
-    std::vector<PlatformImage> platforms;
-    for (const char* architecture : {"amd64", "arm64"}) {  // all that skep runs on
-      config["architecture"] = architecture;
-      SKEP_TRY_ASSIGN(const std::string digest, blobs.add_document(config));
-      SKEP_TRY_ASSIGN(platforms.emplace_back(), blobs.add_image(digest, {layer}));
-    }
-    SKEP_TRY(blobs.push(daemon_, project_.name, name_, platforms));
-    return {};
-  }
-
-  const Daemon& daemon_;
-  const compose::Project& project_;
-  const compose::Upload& upload_;
-  uint32_t own_uid_ = 0;
-  FolderContents contents_;
-  std::string name_;                      // of their image
-  std::optional<MountedFiles> deployed_;  // absent if no service mounts the volume yet
-  bool keeps_deployed_ = false, keeps_keys_ = false;
-  std::vector<VolumeSite> sites_;  // where the volume exists
-  Status all_answered_;            // the error of a node that may have it too
-};
 
 // Whether the deployed `spec` has a read-only copy of a project's files at `target`.
 Result<bool> has_copy_at(const Daemon& daemon, const Json& spec, const std::string& target) {
@@ -326,14 +81,17 @@ Status keep_filled_mounts(const Daemon& daemon, const compose::Project& project,
                           std::map<std::string, MountedFiles>& kept) {
   for (const Json& old : array_at(before, kMountsPointer)) {
     const compose::Upload absent{"", "", text_at(old, "/Source"), ""};
-    if (absent.volume.empty() || files_label_of(old).empty() ||
-        array_at(spec, kMountsPointer).empty())
+    const MountedFiles files = files_of(before, old);
+    if (absent.volume.empty() || files.image.empty() || array_at(spec, kMountsPointer).empty())
       continue;
     for (Json& mount : spec[Json::json_pointer(kMountsPointer)]) {
       const bool is_folder =
           value_at(mount, "/VolumeOptions/Labels").contains(model::kStackFolderLabel);
       if (!is_folder || text_at(mount, "/Source") != absent.volume ||
-          !files_label_of(mount).empty())
+          !label_of(mount, model::kStackFilesLabel).empty())
+        continue;
+      // Another mount of the same volume may have had a part of it.
+      if (!text_at(old, "/VolumeOptions/Subpath").empty() && old["Target"] != mount["Target"])
         continue;
       ProjectFolder folder(daemon, project, absent);
       SKEP_TRY(folder.find_sites(deployed));
@@ -342,44 +100,188 @@ Status keep_filled_mounts(const Daemon& daemon, const compose::Project& project,
           !value_at(old, "/VolumeOptions/Labels").contains(model::kStackObservedLabel))
         continue;
       mount["VolumeOptions"] = value_at(old, "/VolumeOptions");
-      kept[files_label_of(old)] = {files_label_of(old), keys_secret_of(before, old)};
+      kept[files.image] = files;
     }
   }
   return {};
 }
 
+// Passes each path of `--refill` or `--keep` to the folders that it concerns.
+Status pass_choices(const compose::Project& project, ProjectFolder::Choice choice,
+                    const Strings& paths, Folders& folders) {
+  const bool refills = choice == ProjectFolder::Choice::refill;
+  for (const std::string& given : paths) {
+    const std::string path =
+        model::clean_path(given.starts_with('/') ? given : project.folder + "/" + given);
+    const compose::Upload* inner = nullptr;
+    for (const auto& [top, folder] : folders) {
+      if (!folder.upload().volume.empty() && archiver::is_within(path, top))
+        inner = &folder.upload();
+    }
+    if (given.empty() || !inner || path.find('\n') != path.npos)
+      return fail(ErrorKind::invalid,
+                  std::string(refills ? "--refill" : "--keep") +
+                      " takes a writable path with files, as the Compose file has it, or a path "
+                      "inside one, not '" +
+                      given + "'");
+    // A missing file stands for an empty one, which must not replace data.
+    SKEP_TRY_ASSIGN(const compose::Disk::Entry source, LocalDisk().inspect(inner->path));
+    if (refills && (source.kind == compose::Disk::Entry::Kind::missing ||
+                    inner->hollow.contains(inner->subpath)))
+      return fail(ErrorKind::invalid, inner->shown +
+                                          " doesn't exist here, so --refill would erase its data; "
+                                          "put the file there, or an empty one to start afresh");
+    for (auto& [top, folder] : folders) {
+      if (!refills || top == inner->path) {
+        folder.choose(choice, path);
+      } else if (archiver::is_within(path, top)) {
+        folder.choose(ProjectFolder::Choice::spare, path);
+      } else if (archiver::is_within(top, path) && folder.upload().volume == inner->volume) {
+        // A refill of `.` must not erase the database in ./db.
+        folders.at(inner->path).choose(ProjectFolder::Choice::spare, top);
+      }
+    }
+  }
+  return {};
+}
+
+// Names the conflicts, and the ways out.
+std::string conflicts_text(const std::map<std::string, EditConflict>& conflicts) {
+  std::string text = "nothing was deployed, because both you and the program have changed:";
+  size_t shown = 0;
+  for (const auto& [path, one] : conflicts) {
+    if (++shown > kConflictsShownMax) break;
+    text += "\n  " + path + (one.is_database ? ", a database," : "") + " on " + one.hostname;
+  }
+  if (conflicts.size() > kConflictsShownMax)
+    text += "\n  and " + std::to_string(conflicts.size() - kConflictsShownMax) + " more";
+  const std::string path = conflicts.size() == 1 ? conflicts.begin()->first : "PATH";
+  return text + "\nDeploy with `--keep " + path +
+         "` to keep the program's version, or with `--refill " + path +
+         "` to replace it with yours for good. All other edits then arrive, and all other data "
+         "stays.";
+}
+
+// Examines inner paths first, because what the user keeps of those is left out of the outer ones.
+Result<Strings> examine_all(const Json& deployed, const UploadNames& names, Folders& folders) {
+  Strings warnings;
+  std::map<std::string, EditConflict> conflicts;
+  for (auto next = folders.rbegin(); next != folders.rend(); ++next) {
+    SKEP_TRY_ASSIGN(const auto own, next->second.examine(deployed, names, warnings));
+    for (const EditConflict& one : own) conflicts.emplace(one.shown, one);
+    for (auto outer = std::next(next); next->second.is_left_out() && outer != folders.rend();
+         ++outer)
+      outer->second.leave_out(next->first);
+  }
+  if (!conflicts.empty()) return fail(ErrorKind::conflict, conflicts_text(conflicts));
+  return warnings;
+}
+
+// Whether `service`, which another stack has, is this project's under another name. Its folders are then
+// meant to be copies, as those of a staging site are.
+bool is_same_project(const compose::Project& project, const Json& service, const Json& mount) {
+  const std::string label = label_of(mount, model::kStackFolderLabel);
+  const std::string path = compose::path_in_label(label);
+  if (path != label) return project.folder.ends_with("/" + label.substr(0, label.find('/')));
+  const std::string name = text_at(service, "/Spec/Name");
+  const size_t prefix = std::min(label_of(mount, model::kStackLabel).size() + 1, name.size());
+  const compose::Node* own = project.tree["services"].find(name.substr(prefix));
+  return own && std::ranges::any_of((*own)["volumes"], [&](const compose::Node& same) {
+           return same["source"].text == model::clean_path(project.folder + "/" + path) &&
+                  same["target"].text == text_at(mount, "/Target");
+         });
+}
+
+// Refuses a new mount of a path that another project has as a volume. The two would not see each other's
+// files. Only the client knows absolute paths, so the other project is taken to lie beside this one.
+Status check_not_shared(const compose::Project& project, const compose::Node& mount,
+                        const Json& all_services) {
+  const std::string& path = mount["source"].text;
+  for (const Json& service : all_services) {
+    for (const Json& other : array_at(value_at(service, "/Spec"), kMountsPointer)) {
+      const std::string label = label_of(other, model::kStackFolderLabel);
+      const std::string stack = label_of(other, model::kStackLabel);
+      if (label.empty() || stack == project.name) continue;
+      const std::string home = project.folder + "/../" + stack;
+      const std::string theirs = model::clean_path(home + "/" + compose::path_in_label(label));
+      const bool is_outside = !archiver::is_within(path, project.folder) ||
+                              !archiver::is_within(theirs, model::clean_path(home));
+      // A folder that has the project in it is a repository, and no shared data.
+      const bool is_shared =
+          (archiver::is_within(path, theirs) || archiver::is_within(theirs, path)) &&
+          !archiver::is_within(project.folder, path) &&
+          !archiver::is_within(project.folder, theirs);
+      if (!is_outside || !is_shared || is_same_project(project, service, other)) continue;
+      return mount.at.refuse(
+          "stack " + stack + " has the data of " + compose::in_project(project, theirs) +
+          ", and this stack would get a separate copy; to share it, mount a named volume with "
+          "`external: true` and `name: " +
+          text_at(other, "/Source") + "` instead, or else use another path");
+    }
+  }
+  return {};
+}
+
+std::vector<compose::DeployedMount> mounts_of(const Json& services) {
+  std::vector<compose::DeployedMount> all;
+  for (const Json& service : services) {
+    const Json& spec = value_at(service, "/Spec");
+    const std::string name = text_at(spec, "/Name");
+    for (const Json& mount : array_at(spec, kMountsPointer)) {
+      all.push_back({name, text_at(mount, "/Target"), text_at(mount, "/Source"),
+                     text_at(mount, "/VolumeOptions/Subpath"),
+                     label_of(mount, model::kStackFolderLabel)});
+    }
+    for (const std::string kind : {"Configs", "Secrets"}) {
+      for (const Json& file : array_at(spec, "/TaskTemplate/ContainerSpec/" + kind))
+        all.push_back({name, text_at(file, "/File/Name")});
+    }
+  }
+  return all;
+}
+
 }  // namespace
 
-std::string refused_edit_warning(const std::string& what) {
-  const std::string path = what.substr(0, what.find(": "));
-  return "the edit hasn't arrived in " + what +
-         ". If the data there matters, copy single files with `skep cp`, or empty your own folder. "
-         "If not, `--refill " +
-         path + "` deletes it all for good, and puts your files in its place";
+Status find_deployed_folders(const Daemon& daemon, const Json& deployed,
+                             compose::Project& project) {
+  project.deployed = mounts_of(deployed);
+  for (const compose::DeployedMount& mount : project.deployed) project.volumes.insert(mount.volume);
+  std::vector<const compose::Node*> added;
+  for (const compose::Node& service : project.tree["services"]) {
+    for (const compose::Node& mount : service["volumes"]) {
+      const auto is_same = [&](const compose::DeployedMount& old) {
+        return old.service == project.name + "_" + service.key &&
+               old.target == mount["target"].text &&
+               (old.volume.empty() ||
+                old.volume == compose::name_for_path(project, mount["source"].text));
+      };
+      if (mount["source"].was_relative && std::ranges::none_of(project.deployed, is_same))
+        added.push_back(&mount);
+    }
+  }
+  if (added.empty()) return {};
+  SKEP_TRY_ASSIGN(const Json records, daemon.get("/skep/v1/volume-records"));
+  for (const Json& record : records) project.volumes.insert(text_at(record, "/Name"));
+  SKEP_TRY_ASSIGN(const Json all_services, daemon.get("/services"));
+  for (const compose::Node* mount : added) {
+    if (!project.volumes.contains(compose::name_for_path(project, (*mount)["source"].text)))
+      SKEP_TRY(check_not_shared(project, *mount, all_services));
+  }
+  return {};
+}
+
+std::string refused_edit_text(const std::string& what) {
+  return "not all files have arrived in " + what;
 }
 
 Result<Strings> send_folders(const Daemon& daemon, const compose::Project& project,
                              const std::vector<compose::Upload>& uploads,
                              const FolderOptions& options, const Json& deployed, Json& body) {
-  std::map<std::string, ProjectFolder> folders;  // by Upload::shown
+  Folders folders;
   for (const compose::Upload& upload : uploads)
-    folders.try_emplace(upload.shown, daemon, project, upload);
-  for (const std::string& given : options.refill) {
-    const std::string path =
-        model::clean_path(given.starts_with('/') ? given : project.folder + "/" + given);
-    const auto upload = std::ranges::find(uploads, path, &compose::Upload::path);
-    if (given.empty() || upload == uploads.end() || upload->volume.empty())
-      return fail(ErrorKind::invalid,
-                  "--refill takes a writable path with files, as the Compose file has it, not '" +
-                      given + "'");
-    // A missing file stands for an empty one, which must not replace data.
-    SKEP_TRY_ASSIGN(const compose::Disk::Entry source, LocalDisk().inspect(path));
-    if (source.kind == compose::Disk::Entry::Kind::missing)
-      return fail(ErrorKind::invalid, upload->shown +
-                                          " doesn't exist here, so --refill would erase its data; "
-                                          "put the file there, or an empty one to start afresh");
-    folders.at(upload->shown).refills = true;
-  }
+    folders.try_emplace(upload.path, daemon, project, upload);
+  SKEP_TRY(pass_choices(project, ProjectFolder::Choice::refill, options.refill, folders));
+  SKEP_TRY(pass_choices(project, ProjectFolder::Choice::keep, options.keep, folders));
   std::map<std::string, MountedFiles> files;  // by the value that the mounts' label has so far
   auto written = project.tree["services"].begin();  // in the same order as the specs
   for (Json& spec : body["Services"]) {
@@ -391,22 +293,22 @@ Result<Strings> send_folders(const Daemon& daemon, const compose::Project& proje
     }
     ++written;
   }
-  Strings warnings;
-  for (auto& [shown, folder] : folders) SKEP_TRY(folder.examine(deployed, warnings));
-  for (auto& [shown, folder] : folders) {
-    SKEP_TRY_ASSIGN(files[shown], folder.provide(options, body));
+  SKEP_TRY_ASSIGN(const UploadNames names,
+                  folders.empty() ? UploadNames() : UploadNames::of_stack(daemon, project.name));
+  SKEP_TRY_ASSIGN(const Strings warnings, examine_all(deployed, names, folders));
+  for (auto& [path, folder] : folders) {
+    SKEP_TRY_ASSIGN(files[folder.upload().shown], folder.provide(options, names, body));
   }
   for (Json& spec : body["Services"]) {
     // By index, because a new key in the spec moves its other values.
     for (size_t i = 0; i < array_at(spec, kMountsPointer).size(); ++i) {
       Json& mount = spec[Json::json_pointer(kMountsPointer)][i];
-      if (const auto own = files.find(files_label_of(mount)); own != files.end())
+      if (const auto own = files.find(label_of(mount, model::kStackFilesLabel)); own != files.end())
         give_files(own->second, spec, mount);
     }
   }
-  for (auto& [shown, folder] : folders) {  // last, because it can't be undone
-    if (folder.refills) SKEP_TRY(folder.refill(options));
-  }
+  // This comes last, because it can't be undone.
+  for (const auto& [path, folder] : folders) SKEP_TRY(folder.settle(options));
   return warnings;
 }
 

@@ -38,7 +38,7 @@ enum class ConditionKind : uint32_t {
   degraded,               // its container differs from what the spec asks for
   not_listening,          // it listens on none of its published ports
   awaits_listener,        // it is starting, and its node has waited a while for it to listen
-  edit_refused,  // a project's folder keeps its files, because they have become the program's
+  edit_refused,           // some of the uploaded files of a project's folder haven't arrived
 
   // The leader writes this too, in place of one of the first five.
   awaits_operation,  // an operation, such as a move, has one of its volumes

@@ -1,8 +1,8 @@
 // A *project folder* is a volume that stands in for a path of a Compose project, such as `./conf`.
 //
 // The client uploads the folder's files as a stored image, which the mount names. A node copies them
-// into the volume, and later applies each new upload as an *edit*, unless the files have become the
-// program's (lib/archive/uploads.hpp).
+// into the volume, and later applies each new upload as an *edit*, file by file
+// (lib/archive/edits.hpp).
 //
 // Nothing is guessed from a folder's path. Unless the file says that it is data, the folder is
 // *observed*: its node reports whether the program has written to it. While it is *unwritten*, any

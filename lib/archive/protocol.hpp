@@ -10,16 +10,20 @@
 //   pack      sends an archive of the volume as `data`, along with `progress` and `warning`
 //   unpack    extracts `data` messages until an empty one, sends `staged`, and waits for `commit`.
 //             If that has a payload, the files are marked as the upload of that id (uploads.hpp)
-//   edit      like unpack, but applies the files as the upload ID. The payload of `commit` is empty,
-//             or a tar with more of its files
-//   edit-file the same for the upload of a single file
-//   upload    sends `room`, whose payload is the id of the folder's upload
-//   look      sends `room`: whether the folder is written, its stamp as `bytes`, and why it has
-//             become the program's. ID is the stamp of a look that found it unwritten, or empty
+//   edit      like unpack, but applies the files as an edit (edits.hpp). ID is an EditOrder. The payload
+//             of `commit` is empty, or a tar with more files. Conflicts are the error `conflict`, whose
+//             message names some; all other files have then arrived
+//   compare   reads a list_text() from `data` messages until an empty one. Sends `room`, with the
+//             conflicts that `edit` would meet, each ended by a zero byte. ID is an EditOrder
+//   upload    sends `room` about the part of the EditOrder ID. Its payload is the id of that part's
+//             upload. Without one, it has `has_data` if the part has other data
+//   look      sends `room`: whether the folder is written, and its stamp as `bytes`. ID is the stamp of
+//             a look that found it unwritten, or empty
 //   verify    like unpack, but before `staged` it compares the disk with the archive's digest
 //   tidy      cleans up after any interrupted unpack with this ID, and sends `room` (free space)
 //   recover   cleans up after every interrupted unpack. Requires: no other node is unpacking
-//   chown     if root owns the volume's folder, gives all of root's files to ID, which is UID:GID
+//   chown     if root owns a part of the volume, gives all of root's files there to a user. ID is
+//             UID:GID, followed by the part's path
 //   locate    sends `room`, with the type of FOLDER and, as the payload, its path without links.
 //             It has `has_data` if something is mounted below FOLDER
 //   create    makes FOLDER and its parents

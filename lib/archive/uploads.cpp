@@ -1,4 +1,4 @@
-// Marks uploaded files, compares a folder with its marks, and merges a new upload into it.
+// Reads and writes the marks of uploaded files, and compares a folder with them.
 //
 // A container may change the folder meanwhile, so each step goes by a descriptor and one name.
 // SPDX-License-Identifier: Apache-2.0
@@ -7,7 +7,6 @@
 #include <fcntl.h>
 #include <sys/xattr.h>
 #include <unistd.h>
-#include <xxhash.h>
 
 #include <cerrno>
 
@@ -16,42 +15,106 @@
 namespace skep::archiver {
 namespace {
 
-constexpr const char* kFileMark = "trusted.skep.uploaded";  // "SIZE HASH"
-constexpr const char* kFolderMark = "trusted.skep.upload";  // "SUM ID", or kEditing
-constexpr std::string_view kEditing = "editing";            // in place of the sum, during an edit
-constexpr const char* kNamesMark = "trusted.skep.names";    // a NameFilter
+// A program may move a file or a folder with its marks. So they name their PLACE: a hash of the path.
+constexpr const char* kFileMark = "trusted.skep.uploaded";    // "SIZE HASH"
+constexpr const char* kPlaceMark = "trusted.skep.at";         // "PLACE MODE"; 1.0 has none
+constexpr const char* kListMark = "trusted.skep.list";        // see list_mark()
+constexpr const char* kFolderMark = "trusted.skep.upload";    // on the top: "SUM ID"
+constexpr const char* kPartMark = "trusted.skep.part";        // on a part: "PLACE ID"
+constexpr const char* kEditingMark = "trusted.skep.editing";  // on the top, during an edit
+constexpr std::string_view kEditing = "editing";              // what 1.0 has in kFolderMark then
+constexpr const char* kNamesMark = "trusted.skep.names";      // a NameFilter; only 1.0 writes it
+
+constexpr uint32_t kBucketsMax = 128;  // ext4 has 4 KiB for all attributes of an inode
+constexpr size_t kMarkBytesMax = 4096;
+constexpr size_t kCandidatesMax = 16;             // all their subsets are tried
+constexpr uint64_t kCandidateBytesMax = 1 << 20;  // of a file that is read only to rule it out
 
 // A Bloom filter of the uploaded files' names and sizes, as printable text of a fixed length.
 struct NameFilter {
   static constexpr size_t kCharacters = 1024, kBitsEach = 6, kProbes = 3;
-  std::string text = std::string(kCharacters, '@');
+  std::string text;
 
-  // Adds the file, and returns whether the filter may have had it before.
-  bool add(const Entry& entry) {
-    uint64_t hash = XXH3_64bits_withSeed(entry.name.data(), entry.name.size(),
-                                         static_cast<uint64_t>(entry.about.st_size));
-    bool had = text.size() == kCharacters;
-    for (size_t probe = 0; probe < kProbes && text.size() == kCharacters; ++probe, hash >>= 20) {
-      char& character = text[hash % kCharacters];
-      const int bit = 1 << (hash / kCharacters % 1024 % kBitsEach);
-      had &= (character & bit) != 0;
-      character = static_cast<char>(character | bit);
+  bool exists() const { return text.size() == kCharacters; }
+  bool rules_out(const std::string& path, uint64_t size) const {
+    uint64_t hash = XXH3_64bits_withSeed(path.data(), path.size(), size);
+    for (size_t probe = 0; probe < kProbes && exists(); ++probe, hash >>= 20) {
+      if ((text[hash % kCharacters] & (1 << (hash / kCharacters % 1024 % kBitsEach))) == 0)
+        return true;
     }
-    return had;
+    return false;
   }
-  bool may_have(const Entry& entry) const { return NameFilter(*this).add(entry); }
 };
 
+uint32_t place_of(const std::string& path) {
+  return static_cast<uint32_t>(XXH3_64bits(path.data(), path.size()));
+}
+
+std::string place_prefix(const std::string& path) {
+  return std::to_string(place_of(path)) + " ";
+}
+
+uint32_t bucket_of(const BaseList& list, const std::string& path, bool is_folder) {
+  return place_of(is_folder ? path + "/" : path) % list.buckets;
+}
+
 std::string mark_of(const Descriptor& file, const char* name) {
-  char text[NameFilter::kCharacters];
+  char text[kMarkBytesMax];
   const ssize_t size = file ? getxattr(path_of(file).c_str(), name, text, sizeof text) : -1;
   return size < 0 ? "" : std::string(text, static_cast<size_t>(size));
 }
 
-// On a file system without such attributes, the files count as the program's from the start.
+std::string after_space(const std::string& mark) {
+  const size_t space = mark.find(' ');
+  return space == mark.npos ? "" : mark.substr(space + 1);
+}
+
+uint64_t number_in(const std::string& text) {
+  return std::strtoull(text.c_str(), nullptr, 10);
+}
+
+// Empty `text` removes the mark. On a file system without such attributes, the files count as the
+// program's from the start.
 Status set_mark(const Descriptor& file, const char* name, std::string_view text) {
-  const int result = setxattr(path_of(file).c_str(), name, text.data(), text.size(), 0);
-  return must(result != 0 && errno == ENOTSUP ? 0 : result, "marking the uploaded files");
+  if (!file) return {};  // the program has removed it
+  const std::string path = path_of(file);
+  const int result = text.empty() ? removexattr(path.c_str(), name)
+                                  : setxattr(path.c_str(), name, text.data(), text.size(), 0);
+  return must(result != 0 && (errno == ENOTSUP || errno == ENODATA) ? 0 : result,
+              "marking the uploaded files");
+}
+
+// The place, the number of buckets, and each bucket with its sum, all little-endian.
+std::string list_mark(const std::string& folder, const BaseList& list) {
+  std::string mark;
+  const auto add = [&](uint64_t number, size_t bytes) {
+    for (; bytes > 0; --bytes, number >>= 8) mark += static_cast<char>(number);
+  };
+  add(place_of(folder), 4);
+  add(list.buckets, 4);
+  for (const auto& [bucket, sum] : list.sums) {
+    add(bucket, 4);
+    add(sum, 8);
+  }
+  return mark;
+}
+
+std::optional<BaseList> parse_list_mark(const std::string& folder, const std::string& mark) {
+  const auto number = [&](size_t at, size_t bytes) {
+    uint64_t value = 0;
+    while (bytes-- > 0) value = value << 8 | static_cast<unsigned char>(mark[at + bytes]);
+    return value;
+  };
+  if (mark.size() % 12 != 8 || number(0, 4) != place_of(folder) || number(4, 4) == 0) return {};
+  BaseList list{static_cast<uint32_t>(number(4, 4))};
+  for (size_t at = 8; at < mark.size(); at += 12)
+    list.sums[static_cast<uint32_t>(number(at, 4))] = number(at + 4, 8);
+  return list;
+}
+
+bool was_interrupted(const Tree& volume) {
+  return !mark_of(volume.root, kEditingMark).empty() ||
+         mark_of(volume.root, kFolderMark) == kEditing;
 }
 
 // Passes the regular files, links and folders below the top to `sink`.
@@ -66,123 +129,226 @@ Status walk(const Tree& tree, const Pulse& pulse, const Sink& sink) {
 }
 
 Result<uint64_t> hash_of(const Entry& entry, const Pulse& pulse) {
-  uint64_t hash = 0;
-  const auto add = [&](std::string_view bytes, uint64_t at) {
-    hash = XXH3_64bits_withSeed(bytes.data(), bytes.size(), hash + at);
-    return pulse();
-  };
-  SKEP_TRY(add(entry.name + '\0' + entry.symlink, 0));
+  FileHash hash(entry.name, entry.symlink);
   if (entry.content) {
     SKEP_TRY(entry.content([&](off_t at, std::string_view piece) {
-      const bool is_hole = piece.find_first_not_of('\0') == piece.npos;  // a restore may make one
-      return is_hole ? pulse() : add(piece, static_cast<uint64_t>(at));
+      hash.add(piece, static_cast<uint64_t>(at));
+      return pulse();
     }));
   }
-  return hash;
+  return hash.value();
 }
 
-std::string size_part(const Entry& entry) {
-  return std::to_string(entry.about.st_size) + " ";
+// One sum of a list: the folder, and the bucket.
+using Sum = std::pair<std::string, uint32_t>;
+
+// The sum that has the base of `path`, in the nearest folder with a list. Requires: the top has one.
+Sum sum_for(const FolderSurvey& survey, std::string path, bool is_folder) {
+  for (;; is_folder = true) {
+    std::string parent = parent_of(path);
+    const auto found = survey.folders.find(parent);
+    if (found != survey.folders.end() && found->second.list)
+      return {parent, bucket_of(*found->second.list, path, is_folder)};
+    path = std::move(parent);
+  }
 }
 
-// The contents of an upload whose files are marked.
-struct Upload {
-  std::set<std::string> files, folders;
-  std::string mark;  // for its top folder
-  NameFilter names;
-  bool has_content = false;
+// A file without a mark, and a hash that may be its base.
+struct Candidate {
+  FileState* file;
+  uint64_t hash;
+  bool is_new;  // the hash is that in the new upload, and not that of the present content
 };
 
-// Marks the files, and gives those that root owns to the owner of `like`.
-Result<Upload> mark_files(const Tree& staged, const std::string& id, const struct stat& like,
-                          const Pulse& pulse) {
-  Upload upload;
-  uint64_t sum = 0;
-  const auto mark = [&](const Entry& entry) -> Status {
-    const Descriptor file = staged.find(entry.name, O_NOFOLLOW);
-    if (like.st_uid != 0 && entry.about.st_uid == 0)
-      SKEP_TRY(must(fchownat(file.get(), "", like.st_uid, like.st_gid, AT_EMPTY_PATH), entry.name));
-    (S_ISDIR(entry.about.st_mode) ? upload.folders : upload.files).insert(entry.name);
-    if (S_ISDIR(entry.about.st_mode)) return {};
-    upload.has_content |= entry.about.st_size > 0;
-    SKEP_TRY_ASSIGN(const uint64_t hash, hash_of(entry, pulse));
-    sum += hash;
-    upload.names.add(entry);
-    return set_mark(file, kFileMark, size_part(entry) + std::to_string(hash));
-  };
-  SKEP_TRY(walk(staged, pulse, mark));
-  upload.mark = std::to_string(sum) + " " + id;
-  return upload;
-}
-
-// One of the program's files that the upload would overwrite, or null.
-const std::string* file_in_the_way(const FolderSurvey& present, const Upload& upload) {
-  for (const std::string& own : present.own) {
-    if (upload.folders.contains(own)) return &own;
-    for (fs::path path = own; path != "."; path = path.parent_path()) {
-      if (upload.files.contains(path)) return &own;
+// Returns those of `all` whose hashes add up to `sum`, or none.
+std::vector<Candidate> adding_up_to(uint64_t sum, std::vector<Candidate> all) {
+  if (all.size() <= kCandidatesMax) {
+    std::vector<uint64_t> sums = {0};  // of the subset whose members are the bits of the index
+    for (const Candidate& one : all) {
+      for (size_t i = 0, count = sums.size(); i < count; ++i) sums.push_back(sums[i] + one.hash);
     }
+    const auto subset = static_cast<size_t>(std::ranges::find(sums, sum) - sums.begin());
+    std::vector<Candidate> members;
+    for (size_t i = 0; i < all.size(); ++i) {
+      if ((subset >> i & 1) != 0) members.push_back(all[i]);
+    }
+    return members;
   }
-  return nullptr;
-}
-
-// Removes an uploaded file, and the folders above it that are then empty and not in `upload`.
-Status remove_uploaded(const Tree& folder, const fs::path& file, const Upload& upload) {
-  const auto remove = [&](const fs::path& path, int flags) {
-    const Descriptor parent = folder.find(path.parent_path(), O_DIRECTORY);
-    return parent ? unlinkat(parent.get(), path.filename().c_str(), flags) : -1;
-  };
-  if (remove(file, 0) != 0 && errno != ENOENT) return must(-1, "removing " + file.native());
-  fs::path path = file.parent_path();
-  while (path != "." && !upload.folders.contains(path) && remove(path, AT_REMOVEDIR) == 0)
-    path = path.parent_path();
-  return {};
-}
-
-// Moves all in the folder `from` into `to`. Folders that both have are merged.
-Status merge(const Descriptor& from, const Descriptor& to, const std::string& path,
-             const Pulse& pulse) {
-  const auto open_folder = [](const Descriptor& parent, const std::string& name) {
-    return Descriptor(openat(parent.get(), name.c_str(), O_DIRECTORY | O_NOFOLLOW));
-  };
-  std::vector<std::string> names;
-  SKEP_TRY(each_name(open_folder(from, "."), path, [&](const std::string& name) {
-    names.push_back(name);
-    return Status();
-  }));
-  for (const std::string& name : names) {
-    SKEP_TRY(pulse());
-    const Descriptor fresh = open_folder(from, name), present = open_folder(to, name);
-    if (fresh && present) {
-      SKEP_TRY(merge(fresh, present, path + "/" + name, pulse));
-      continue;
-    }
-    // Only an empty file or folder can be in the way. If it stays, the rename says so.
-    if (fresh || present) unlinkat(to.get(), name.c_str(), present ? AT_REMOVEDIR : 0);
-    SKEP_TRY(must(renameat(from.get(), name.c_str(), to.get(), name.c_str()),
-                  "replacing " + path + "/" + name));
+  // The likely cases: nobody has edited the lost files, or the program has only rewritten them.
+  const std::function<bool(const Candidate&)> guesses[] = {
+      [](const Candidate& one) { return one.is_new; },
+      [](const Candidate& one) { return one.hash == one.file->hash; }};
+  for (const auto& is_member : guesses) {
+    std::vector<Candidate> members;
+    std::ranges::copy_if(all, std::back_inserter(members), is_member);
+    uint64_t rest = sum;
+    for (const Candidate& one : members) rest -= one.hash;
+    if (rest == 0) return members;
   }
   return {};
 }
 
-Status flush(const Tree& tree) {
-  const Descriptor top(openat(tree.root.get(), ".", O_DIRECTORY));
-  return must(top ? syncfs(top.get()) : -1, "writing to the disk");
+class Surveyor {
+ public:
+  Surveyor(const Tree& volume, const UploadList& upload, const Pulse& pulse)
+      : volume_(volume), upload_(upload), pulse_(pulse) {}
+
+  Result<FolderSurvey> run(const std::string& part) {
+    survey_.part = part;
+    std::optional<BaseList> top = parse_list_mark(".", mark_of(volume_.root, kListMark));
+    if (const uint64_t sum = number_in(mark_of(volume_.root, kFolderMark)); !top && sum != 0)
+      top = BaseList{1, {{0, sum}}};
+    add_folder(".", {top.value_or(BaseList())});
+    SKEP_TRY(walk(volume_, pulse_, [&](const Entry& entry) { return add(entry); }));
+    for (const auto& [path, file] : upload_) {
+      if (!file.is_folder && is_within(path, part)) survey_.files[path];
+    }
+    SKEP_TRY(find_lost_bases());
+    for (const auto& [sum, rest] : rests_) {
+      if (!is_within(sum.first, part)) continue;
+      survey_.base_sum += rest;
+      survey_.has_lost_files |= rest != 0;
+    }
+    const bool is_half_done = was_interrupted(volume_);
+    survey_.has_lost_files &= !is_half_done;
+    for (auto& [path, file] : survey_.files) {
+      survey_.base_sum += file.base.value_or(0);
+      // The interrupted edit may have removed it. And a mount can't do without its file.
+      if (!file.exists && (is_half_done || path == part)) file.base.reset();
+    }
+    return std::move(survey_);
+  }
+
+ private:
+  void add_folder(const std::string& path, FolderState folder) {
+    const BaseList list = folder.list.value_or(BaseList());
+    for (const auto& [bucket, sum] : list.sums) {
+      rests_[{path, bucket}] += sum;
+      if (path != ".") rests_[sum_for(survey_, path, /*is_folder=*/true)] -= sum;
+    }
+    survey_.folders[path] = std::move(folder);
+  }
+
+  Status add(const Entry& entry) {
+    const std::string& path = entry.name;
+    const Descriptor found = volume_.find(path, O_NOFOLLOW);
+    const bool is_part = mark_of(found, kPartMark).starts_with(place_prefix(path));
+    if (S_ISDIR(entry.about.st_mode)) {
+      add_folder(path, {parse_list_mark(path, mark_of(found, kListMark)), is_part});
+      return {};
+    }
+    const std::string mark = mark_of(found, kFileMark), place = mark_of(found, kPlaceMark);
+    FileState file{.exists = true,
+                   .size = static_cast<uint64_t>(entry.about.st_size),
+                   .is_marked = !mark.empty(),
+                   .is_part = is_part};
+    if (file.is_marked && (place.empty() ? !names_.rules_out(path, number_in(mark))
+                                         : place.starts_with(place_prefix(path)))) {
+      file.base = number_in(after_space(mark));
+      if (!place.empty()) file.base_mode = static_cast<uint32_t>(number_in(after_space(place)));
+      rests_[sum_for(survey_, path, /*is_folder=*/false)] -= *file.base;
+    }
+    if (!is_within(path, survey_.part)) return {};
+    const auto uploaded = upload_.find(path);
+    if ((file.base && number_in(mark) == file.size) ||
+        (uploaded != upload_.end() && uploaded->second.size == file.size)) {
+      SKEP_TRY_ASSIGN(file.hash, hash_of(entry, pulse_));
+    }
+    survey_.files[path] = file;
+    return {};
+  }
+
+  Status read(const std::string& path, FileState& file) const {
+    const Descriptor found = volume_.find(path, O_NOFOLLOW);
+    if (!found || file.hash) return {};
+    const auto tolerate = [](const std::string&) { return Status(); };
+    return read_tree(volume_, found, path, {Detail::content, {}, tolerate},
+                     [&](const Entry& entry) -> Status {
+                       SKEP_TRY_ASSIGN(file.hash, hash_of(entry, pulse_));
+                       return {};
+                     });
+  }
+
+  // `sed -i` makes a new file, without a mark, even if it changes nothing. So a lost file's base may be
+  // the hash of what is there now.
+  Status find_lost_bases() {
+    std::map<Sum, std::vector<Candidate>> candidates;
+    for (auto& [path, file] : survey_.files) {
+      if (file.base) continue;
+      const Sum sum = sum_for(survey_, path, /*is_folder=*/false);
+      const auto rest = rests_.find(sum);
+      if (rest == rests_.end() || rest->second == 0) continue;
+      const uint32_t buckets = survey_.folders.at(sum.first).list->buckets;
+      if (buckets == BaseList::kExact && sum.first == parent_of(path)) {
+        file.base = std::exchange(rest->second, 0);
+        SKEP_TRY(read(path, file));
+        continue;
+      }
+      const NameFilter& names = buckets == 1 ? names_ : no_names_;
+      const auto uploaded = upload_.find(path);
+      const bool is_uploaded = uploaded != upload_.end() && !uploaded->second.is_folder;
+      if (file.exists && !names.rules_out(path, file.size) &&
+          (names.exists() || is_uploaded || file.size <= kCandidateBytesMax))
+        SKEP_TRY(read(path, file));
+      const bool has_new = is_uploaded && !names.rules_out(path, uploaded->second.size);
+      if (has_new) candidates[sum].push_back({&file, uploaded->second.hash, true});
+      if (file.hash && !(is_uploaded && file.hash == uploaded->second.hash))
+        candidates[sum].push_back({&file, *file.hash, false});
+    }
+    for (const auto& [sum, all] : candidates) {
+      for (const Candidate& lost : adding_up_to(rests_[sum], all)) {
+        lost.file->base = lost.hash;
+        rests_[sum] -= lost.hash;
+      }
+    }
+    return {};
+  }
+
+  const Tree& volume_;
+  const UploadList& upload_;
+  const Pulse& pulse_;
+  const NameFilter names_{mark_of(volume_.root, kNamesMark)}, no_names_{};
+  FolderSurvey survey_;
+  std::map<Sum, uint64_t> rests_;  // what each sum has beyond the bases that were found
+};
+
+// The lists of the folders in `part` that have any of `bases` below them.
+std::map<std::string, BaseList> lists_for(const std::string& part,
+                                          const std::map<std::string, uint64_t>& bases) {
+  std::map<std::string, std::map<std::pair<std::string, bool>, uint64_t>> entries;  // by folder
+  for (const auto& [file, base] : bases) {
+    for (std::string path = file; path != part; path = parent_of(path))
+      entries[parent_of(path)][{path, path != file}] += base;
+  }
+  std::map<std::string, BaseList> lists;
+  for (const auto& [folder, sums] : entries) {
+    BaseList& list = lists[folder];
+    if (sums.size() > kBucketsMax) list.buckets = kBucketsMax;
+    for (const auto& [entry, sum] : sums)
+      list.sums[bucket_of(list, entry.first, entry.second)] += sum;
+  }
+  return lists;
 }
 
 }  // namespace
 
-std::string upload_of(const Tree& folder) {
-  const std::string mark = mark_of(folder.root, kFolderMark);
-  const size_t space = mark.find(' ');
-  return space == mark.npos ? "" : mark.substr(space + 1);
+bool FolderSurvey::is_written() const {
+  return has_lost_files || std::ranges::any_of(files, [](const auto& one) {
+           const FileState& file = one.second;
+           return file.base ? file.hash != file.base : file.size > 0;
+         });
 }
 
-Result<uint64_t> folder_stamp(const Tree& folder, const Pulse& pulse) {
+Result<FolderSurvey> survey_folder(const Tree& volume, const std::string& part,
+                                   const UploadList& upload, const Pulse& pulse) {
+  return Surveyor(volume, upload, pulse).run(part);
+}
+
+Result<uint64_t> folder_stamp(const Tree& volume, const Pulse& pulse) {
   uint64_t stamp = 0;
-  SKEP_TRY(walk(folder, pulse, [&](const Entry& entry) {
+  SKEP_TRY(walk(volume, pulse, [&](const Entry& entry) {
     const timespec& changed = entry.about.st_ctim;
-    const std::string text = size_part(entry) + entry.name;
+    const std::string text = std::to_string(entry.about.st_size) + " " + entry.name;
     stamp += XXH3_64bits_withSeed(text.data(), text.size(),
                                   static_cast<uint64_t>(changed.tv_sec) * 1'000'000'000 +
                                       static_cast<uint64_t>(changed.tv_nsec));
@@ -191,86 +357,100 @@ Result<uint64_t> folder_stamp(const Tree& folder, const Pulse& pulse) {
   return stamp;
 }
 
-Result<FolderSurvey> survey_folder(const Tree& folder, const Pulse& pulse) {
-  FolderSurvey survey;
-  const std::string top = mark_of(folder.root, kFolderMark);
-  const NameFilter names{mark_of(folder.root, kNamesMark)};
-  // `sed -i` makes a new file, without a mark, even if it changes nothing. These files may be such.
-  std::set<std::string> rewritten;
-  uint64_t marked_sum = 0, rewritten_sum = 0;
-  const auto taken = [&](std::string why) {
-    survey.taken_because = std::move(why);
-    return fail(ErrorKind::cancelled, "the rest doesn't matter");
-  };
-  const Status walked = walk(folder, pulse, [&](const Entry& entry) -> Status {
-    if (S_ISDIR(entry.about.st_mode)) return {};
-    const std::string mark = mark_of(folder.find(entry.name, O_NOFOLLOW), kFileMark);
-    if (mark.empty() && (top.empty() || !names.may_have(entry))) {
-      if (entry.about.st_size == 0) return {};
-      if (top.empty()) return taken("it has only the program's own files, such as " + entry.name);
-      survey.own.insert(entry.name);
-      return {};
-    }
-    const bool is_read = mark.empty() || mark.starts_with(size_part(entry));
-    SKEP_TRY_ASSIGN(const uint64_t hash, is_read ? hash_of(entry, pulse) : 0);
-    if (!mark.empty() && mark != size_part(entry) + std::to_string(hash))
-      return taken("the program has changed " + entry.name);
-    (mark.empty() ? rewritten_sum : marked_sum) += hash;
-    (mark.empty() ? rewritten : survey.uploaded).insert(entry.name);
+Result<UploadList> list_files(const Tree& staged, const Pulse& pulse) {
+  UploadList list = {{".", {.is_folder = true}}};
+  SKEP_TRY(walk(staged, pulse, [&](const Entry& entry) -> Status {
+    const bool is_folder = S_ISDIR(entry.about.st_mode);
+    SKEP_TRY_ASSIGN(const uint64_t hash, hash_of(entry, pulse));
+    list[entry.name] = {is_folder, is_folder ? 0 : static_cast<uint64_t>(entry.about.st_size), hash,
+                        entry.about.st_mode};
     return {};
-  });
-  if (!survey.taken_because.empty()) return survey;
-  SKEP_TRY(walked);
-  // Only the sum proves that a file is an uploaded one.
-  const auto is_sum = [&](uint64_t sum) { return top.starts_with(std::to_string(sum) + " "); };
-  if (top.empty() || top == kEditing || is_sum(marked_sum)) {
-    survey.own.merge(rewritten);
-  } else if (is_sum(marked_sum + rewritten_sum)) {
-    survey.uploaded.merge(rewritten);
+  }));
+  return list;
+}
+
+std::string upload_of(const Tree& volume, const std::string& part) {
+  if (was_interrupted(volume)) return "";
+  const std::string whole = after_space(mark_of(volume.root, kFolderMark));
+  if (part == ".") return whole;
+  const std::string own = mark_of(volume.find(part, O_NOFOLLOW), kPartMark);
+  if (own.starts_with(place_prefix(part))) return after_space(own);
+  // 1.0 has no parts, except for the only file of a volume.
+  return mark_of(volume.root, kListMark).empty() ? whole : "";
+}
+
+bool has_other_data(const Tree& volume, const std::string& part) {
+  if (was_interrupted(volume) || (part == "." && !mark_of(volume.root, kListMark).empty()))
+    return false;
+  const Descriptor top = volume.find(part, O_NOFOLLOW);
+  const auto includes = [&](const std::string& name) { return name != kFillStaging; };
+  const Sink look = [&](const Entry& entry) -> Status {
+    const bool has_data = !S_ISDIR(entry.about.st_mode) && entry.about.st_size > 0;
+    return has_data ? fail(ErrorKind::cancelled, "the rest doesn't matter") : Status();
+  };
+  // What can't be read counts as data.
+  return top && !read_tree(volume, top, part, {Detail::content, includes}, look);
+}
+
+Status mark_file(const Descriptor& file, const std::string& path, const UploadedFile* uploaded) {
+  SKEP_TRY(set_mark(file, kPlaceMark,
+                    uploaded ? place_prefix(path) + std::to_string(uploaded->mode) : ""));
+  return set_mark(
+      file, kFileMark,
+      uploaded ? std::to_string(uploaded->size) + " " + std::to_string(uploaded->hash) : "");
+}
+
+Status begin_edit(const Tree& volume) {
+  return set_mark(volume.root, kEditingMark, kEditing);
+}
+
+Status end_edit(const Tree& volume, const FolderSurvey& before,
+                const std::map<std::string, uint64_t>& bases, const std::string& id) {
+  const std::string& part = before.part;
+  std::map<std::string, BaseList> lists = lists_for(part, bases);
+  uint64_t sum = 0;
+  for (const auto& [path, base] : bases) sum += base;
+  bool is_folder = !before.files.contains(part);
+  for (std::string path = part; path != "."; is_folder = true) {
+    const Sum above = sum_for(before, path, is_folder);
+    path = above.first;
+    lists[path] = *before.folders.at(path).list;
+    lists[path].sums[above.second] += sum - before.base_sum;
+  }
+  lists["."];
+  if (part == ".") SKEP_TRY(set_mark(volume.root, kNamesMark, ""));
+  for (const auto& [path, folder] : before.folders) {
+    if (folder.list && is_within(path, part) && !lists.contains(path))
+      SKEP_TRY(set_mark(volume.find(path, O_DIRECTORY), kListMark, ""));
+  }
+  for (const auto& [path, list] : lists)
+    SKEP_TRY(set_mark(volume.find(path, O_DIRECTORY), kListMark, list_mark(path, list)));
+  if (part == ".") {
+    SKEP_TRY(set_mark(volume.root, kFolderMark, std::to_string(sum) + " " + id));
   } else {
-    return FolderSurvey{.taken_because = "an uploaded file was removed or replaced there"};
+    SKEP_TRY(set_mark(volume.find(part, O_NOFOLLOW), kPartMark, place_prefix(part) + id));
+    if (mark_of(volume.root, kFolderMark) == kEditing)
+      SKEP_TRY(set_mark(volume.root, kFolderMark, ""));
   }
-  // Until its next checkpoint, SQLite has its changes only in a second file.
-  for (const std::string& own : survey.own) {
-    const std::string database = own.substr(0, own.rfind('-'));
-    if ((own.ends_with("-wal") || own.ends_with("-journal")) && survey.uploaded.contains(database))
-      return FolderSurvey{.taken_because = "the program has changed " + database};
-  }
-  return survey;
+  SKEP_TRY(set_mark(volume.root, kEditingMark, ""));
+  return flush(volume);
 }
 
 Status mark_upload(const Tree& staged, const std::string& id, const Pulse& pulse) {
-  SKEP_TRY_ASSIGN(const Upload upload, mark_files(staged, id, {}, pulse));
-  SKEP_TRY(set_mark(staged.root, kNamesMark, upload.names.text));
-  SKEP_TRY(set_mark(staged.root, kFolderMark, upload.mark));
-  return flush(staged);
+  SKEP_TRY_ASSIGN(const UploadList upload, list_files(staged, pulse));
+  std::map<std::string, uint64_t> bases;
+  for (const auto& [path, file] : upload) {
+    if (file.is_folder) continue;
+    SKEP_TRY(pulse());
+    SKEP_TRY(mark_file(staged.find(path, O_NOFOLLOW), path, &file));
+    bases[path] = file.hash;
+  }
+  return end_edit(staged, {.part = "."}, bases, id);
 }
 
-Status apply_upload(const Tree& folder, const Tree& staged, const std::string& id, UploadKind kind,
-                    const Pulse& pulse) {
-  struct stat top {};
-  SKEP_TRY(must(fstat(folder.root.get(), &top), "its owner"));
-  SKEP_TRY_ASSIGN(const Upload upload, mark_files(staged, id, top, pulse));
-  SKEP_TRY(flush(staged));
-  SKEP_TRY_ASSIGN(const FolderSurvey present, survey_folder(folder, pulse));
-  if (!present.taken_because.empty()) return fail(ErrorKind::conflict, present.taken_because);
-  if (const std::string* own = file_in_the_way(present, upload))
-    return fail(ErrorKind::conflict, "it would overwrite the program's own " + *own);
-  // A file that is missing on the client is sent as an empty one, which is never an edit.
-  if (kind == UploadKind::file && !upload.has_content && !present.uploaded.empty()) return {};
-  if (upload_of(folder).empty() && top.st_uid == 0) {  // the first upload also brings the owner
-    SKEP_TRY(must(fstat(staged.root.get(), &top), "its owner"));
-    SKEP_TRY(must(chown(path_of(folder.root).c_str(), top.st_uid, top.st_gid), "setting an owner"));
-    SKEP_TRY(must(chmod(path_of(folder.root).c_str(), top.st_mode & ALLPERMS), "setting a mode"));
-  }
-  SKEP_TRY(set_mark(folder.root, kFolderMark, kEditing));
-  for (const std::string& file : present.uploaded) {
-    if (!upload.files.contains(file)) SKEP_TRY(remove_uploaded(folder, file, upload));
-  }
-  SKEP_TRY(merge(staged.root, folder.root, ".", pulse));
-  SKEP_TRY(set_mark(folder.root, kNamesMark, upload.names.text));
-  SKEP_TRY(set_mark(folder.root, kFolderMark, upload.mark));
-  return flush(folder);
+Status flush(const Tree& tree) {
+  const Descriptor top(openat(tree.root.get(), ".", O_DIRECTORY));
+  return must(top ? syncfs(top.get()) : -1, "writing to the disk");
 }
 
 }  // namespace skep::archiver

@@ -11,7 +11,6 @@
 #include <sys/socket.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
-#include <xxhash.h>
 #include <zstd.h>
 
 #include <algorithm>
@@ -25,10 +24,10 @@
 #include <string_view>
 
 #include "lib/archive/copy.hpp"
+#include "lib/archive/edits.hpp"
 #include "lib/archive/protocol.hpp"
 #include "lib/archive/spool.hpp"
 #include "lib/archive/staging.hpp"
-#include "lib/archive/uploads.hpp"
 
 namespace skep::archiver {
 namespace {
@@ -478,13 +477,34 @@ Status look_at_folder(const Volume& volume, const std::string& stamp) {
   SKEP_TRY_ASSIGN(const uint64_t now, folder_stamp(volume, make_pulse()));
   FolderSurvey survey;
   if (stamp != std::to_string(now)) {
-    SKEP_TRY_ASSIGN(survey, survey_folder(volume, make_pulse()));
+    SKEP_TRY_ASSIGN(survey, survey_folder(volume, ".", {}, make_pulse()));
   }
-  return send_message({.kind = Kind::room, .has_data = survey.is_written(), .bytes = now},
-                      survey.taken_because);
+  return send_message({.kind = Kind::room, .has_data = survey.is_written(), .bytes = now});
 }
 
-Status edit_folder(const Volume& volume, const std::string& upload, UploadKind kind) {
+Status send_upload(const Volume& volume, const std::string& part) {
+  const std::string id = upload_of(volume, part);
+  return send_message({.kind = Kind::room, .has_data = id.empty() && has_other_data(volume, part)},
+                      id);
+}
+
+Status compare_folder(const Volume& volume, const EditOrder& order) {
+  std::string list, answer;
+  for (size_t before = std::string::npos; std::exchange(before, list.size()) != list.size();) {
+    SKEP_TRY_ASSIGN(const std::string piece, receive_message(Kind::data));
+    list += piece;
+  }
+  if (order.take.empty() && upload_of(volume, order.part) == order.id)
+    return send_message({Kind::room});
+  SKEP_TRY_ASSIGN(const Conflicts all,
+                  find_conflicts(volume, parse_list(list), order, make_pulse()));
+  for (const std::string& path : all) {
+    if (answer.size() + path.size() < kPayloadBytesMax) answer += path + '\0';
+  }
+  return send_message({Kind::room}, answer);
+}
+
+Status edit_folder(const Volume& volume, const EditOrder& order) {
   SKEP_TRY(tidy(kFillId));
   const Status edited = stage_files(kFillId, [&](const Tree& staged) -> Status {
     SKEP_TRY_ASSIGN(const std::string keys, stage_archive(staged, "unpack"));
@@ -493,7 +513,11 @@ Status edit_folder(const Volume& volume, const std::string& upload, UploadKind k
     };
     if (!keys.empty())
       SKEP_TRY(write_tree(staged, {}, [&](const Sink& sink) { return read_archive(next, sink); }));
-    return apply_upload(volume, staged, upload, kind, make_pulse());
+    SKEP_TRY_ASSIGN(const Conflicts left, apply_upload(volume, staged, order, make_pulse()));
+    if (left.empty()) return {};
+    const std::string others = std::to_string(left.size() - 1);
+    return fail(ErrorKind::conflict, "the program has changed " + *left.begin() + " too" +
+                                         (left.size() == 1 ? "" : ", and " + others + " more"));
   });
   const Status tidied = tidy(kFillId);
   return edited ? tidied : edited;
@@ -515,25 +539,37 @@ Status send_room(const Volume& volume) {
   return send_message(room);
 }
 
-// Gives root's files to `user`, which is UID:GID, unless the volume's folder has another owner. That
-// folder comes last, so an interrupted run is repeated.
-Status hand_over(const Volume& volume, const std::string& user) {
+// Gives root's files in a part of the volume to a user, unless that part has another owner. `order` is
+// UID:GID and the part's path. The part's top comes last, so an interrupted run is repeated.
+Status hand_over(const Volume& volume, const std::string& order) {
   uid_t uid = 0;
   gid_t gid = 0;
-  if (std::sscanf(user.c_str(), "%u:%u", &uid, &gid) != 2)
-    return fail(ErrorKind::invalid, "'" + user + "' isn't UID:GID");
-  struct stat top {};
-  SKEP_TRY(must(fstat(volume.root.get(), &top), "its owner"));
-  if (top.st_uid != 0) return {};
+  const size_t dot = order.find('.');
+  if (std::sscanf(order.c_str(), "%u:%u", &uid, &gid) != 2 || dot == order.npos)
+    return fail(ErrorKind::invalid, "'" + order + "' isn't UID:GID and a path");
+  const std::string part = order.substr(dot);
   const auto give = [&](const std::string& name) -> Status {
     const Descriptor file = volume.find(name, O_NOFOLLOW);
     if (!file && errno == ENOENT) return {};  // a container has just removed it
     return must(file ? fchownat(file.get(), "", uid, gid, AT_EMPTY_PATH) : -1, name);
   };
+  const Descriptor found = volume.find(part, O_NOFOLLOW);
+  struct stat whole {};
+  struct stat top {};
+  SKEP_TRY(must(fstat(volume.root.get(), &whole), "its owner"));
+  SKEP_TRY(must(fstat(found.get(), &top), "its owner"));
+  if (top.st_uid != 0) {
+    // A service that mounts the whole volume may have come first.
+    std::error_code unreadable;
+    const bool is_unused =
+        part != "." && top.st_uid == whole.st_uid && fs::is_empty(path_of(found), unreadable);
+    return is_unused ? give(part) : Status();
+  }
   SKEP_TRY(Scan().run(volume, {Detail::basic}, [&](const Entry& entry) {
-    return entry.about.st_uid == 0 && entry.name != "." ? give(entry.name) : Status();
+    const bool is_given = entry.about.st_uid == 0 && is_within(entry.name, part);
+    return is_given && entry.name != part ? give(entry.name) : Status();
   }));
-  return give(".");
+  return give(part);
 }
 
 Status volume_job(const std::string& action, const std::string& folder, const std::string& id,
@@ -555,8 +591,8 @@ Status volume_job(const std::string& action, const std::string& folder, const st
   // unpacking with this locale, libarchive would apply Unicode normalisation to the names.
   const bool packs = action == "pack" || action == "capture";
   if (packs) std::setlocale(LC_CTYPE, "C.UTF-8");
-  const bool reads =
-      packs || action == "measure" || action == "check" || action == "look" || action == "upload";
+  const bool reads = packs || action == "measure" || action == "check" || action == "look" ||
+                     action == "upload" || action == "compare";
   Spool spool(action == "capture" ? id : "");
   Volume volume;
   if (part != ".") volume.only = part;
@@ -566,10 +602,10 @@ Status volume_job(const std::string& action, const std::string& folder, const st
   if (action == "pack") return pack(volume);
   if (action == "capture") return capture(volume, spool);
   if (action == "check") return check_stream();
-  if (action == "upload") return send_message({Kind::room}, upload_of(volume));
+  if (action == "upload") return send_upload(volume, EditOrder::parse(id).part);
   if (action == "look") return look_at_folder(volume, id);
-  if (action == "edit") return edit_folder(volume, id, UploadKind::folder);
-  if (action == "edit-file") return edit_folder(volume, id, UploadKind::file);
+  if (action == "edit") return edit_folder(volume, EditOrder::parse(id));
+  if (action == "compare") return compare_folder(volume, EditOrder::parse(id));
   if (action == "chown") return hand_over(volume, id);
   if (action == "measure")
     return Scan().run(volume, {Detail::basic}, [](const Entry&) { return Status(); });

@@ -258,13 +258,15 @@ asio::awaitable<Status> NodeCopies::write(const VolumeCopy& copy, CopyRecord& re
   SKEP_CO_TRY(co_await save(record));
   const char* action = copy.move ? "verify" : copy.plain ? "unpack-plain" : "unpack";
   ArchiveProcess process(node_.loop);
-  Status done = process.start(command(action, record, path));
+  const bool is_edit = copy.upload.find('\n') != copy.upload.npos;
+  const std::vector<std::string> edit = {node_.options.archive_program, "edit", path, copy.upload};
+  Status done = process.start(is_edit ? edit : command(action, record, path));
   if (done) done = co_await copy.while_wanted(process.stage(copy.source));
   if (done) done = check_unused(record.volume, since);
   const bool has_labels = !model::names_a_bind(record.volume);
   const auto mark = [&copy](StoredVolume& row) { return mark_restored(copy, row); };
   if (done && has_labels) done = co_await node_.volumes.edit(record.volume, mark);
-  if (done) done = co_await process.commit(copy.upload);
+  if (done) done = co_await process.commit(is_edit ? std::string() : copy.upload);
   co_await process.end();
   if (done) record.created = record.staging = false;
   if (done && has_labels) done = co_await node_.volumes.accept(record.volume);
@@ -361,9 +363,9 @@ asio::awaitable<Result<archiver::Head>> NodeCopies::tidy(const CopyRecord& recor
   co_return room.head;
 }
 
-asio::awaitable<Result<std::string>> NodeCopies::why_taken(std::string volume) {
-  SKEP_CO_TRY_ASSIGN(const FolderLook look, co_await look_at_folder(node_, volume, ""));
-  co_return look.taken_because;
+asio::awaitable<Result<std::string>> NodeCopies::conflicts(std::string volume, std::string order,
+                                                           std::string list) {
+  return find_conflicts(node_, std::move(volume), std::move(order), std::move(list));
 }
 
 asio::awaitable<Status> NodeCopies::mark(std::string volume, data::Order order) {

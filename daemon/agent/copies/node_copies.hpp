@@ -50,7 +50,8 @@ class NodeCopies final : public VolumeCopies {
   VolumeSnapshots& snapshots() override;
   asio::awaitable<Status> mark(std::string volume, data::Order order) override;
   asio::awaitable<Status> remove(std::string volume, data::Order order) override;
-  asio::awaitable<Result<std::string>> why_taken(std::string volume) override;
+  asio::awaitable<Result<std::string>> conflicts(std::string volume, std::string order,
+                                                 std::string list) override;
 
   // Returns the ids under which running backups and restores have mounted their volumes. These ids
   // belong to no container, but the periodic cleanup of leftover mounts must not release their

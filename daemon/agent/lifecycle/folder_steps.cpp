@@ -2,8 +2,8 @@
 //
 // The first brings the volume up to date with the upload that the mount names: a stored image, whose
 // only layer is an archive as `volume restore` takes it, and perhaps a secret with more files. The
-// container starts only once they are all there. If the folder has become the program's, it stays as
-// it is, and the container starts with that (lib/archive/uploads.hpp).
+// container starts only once they are all there. A file that the program has changed too stays as it is
+// (lib/archive/edits.hpp). The task then reports that, but starts: this may be the rollback that saves a site.
 //
 // The second gives the files to the container's user. It follows the container's creation, because
 // only the runtime can turn a user's name into a number.
@@ -17,6 +17,7 @@
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
 #include "daemon/agent/volumes/archive_process.hpp"
+#include "lib/archive/upload_list.hpp"
 
 namespace skep::agent {
 namespace {
@@ -27,6 +28,45 @@ drivers::ContainerMount* prepared_volume(StepContext& container, const model::Mo
   const auto found = std::ranges::find(container.mounts, model::clean_path(mount.target),
                                        &drivers::ContainerMount::target);
   return found == container.mounts.end() || found->volume.empty() ? nullptr : &*found;
+}
+
+// The path in its volume of what the mount has.
+std::string part_of(const model::Mount& mount) {
+  const std::string path = model::clean_path("/" + mount.volume->subpath);
+  return path == "/" ? "." : "." + path;
+}
+
+// Runs `ask` with the path of the plain volume `name`, while no upload is applied to it.
+asio::awaitable<Result<ArchiverReply>> ask_about_folder(
+    NodeContext& node, std::string name,
+    std::function<asio::awaitable<Result<ArchiverReply>>(std::string path)> ask) {
+  const async::NameLocks::Guard lock = co_await node.filling.hold(name);
+  SKEP_CO_TRY_ASSIGN(const Volume volume, node.volumes.find(name));
+  if (!model::is_plain_volume({volume.driver, volume.options}) || volume.path.empty())
+    co_return fail(ErrorKind::invalid, "volume " + name + " isn't a plain folder");
+  const Result<ArchiverReply> reply = co_await ask(volume.path);
+  if (reply) co_return reply;
+  // After a boot, the folder may be on a file system that its driver has yet to mount.
+  SKEP_CO_TRY(co_await node.volumes.driver_of(name));
+  co_return co_await ask(volume.path);
+}
+
+asio::awaitable<Result<ArchiverReply>> send_list(NodeContext& node, std::vector<std::string> words,
+                                                 std::string_view list) {
+  ArchiveProcess process(node.loop);
+  Status done = process.start(std::move(words));
+  const archiver::Head data;
+  for (bool is_end = false; done && !is_end;) {
+    const std::string piece(list.substr(0, archiver::kPayloadBytesMax));
+    list.remove_prefix(piece.size());
+    is_end = piece.empty();
+    done = co_await process.send(data, piece);
+  }
+  Result<archiver::Head> head = done.map([] { return archiver::Head(); });
+  if (done) head = co_await process.wait_for(archiver::Kind::room, ArchiveProcess::kStepMax);
+  co_await process.end();
+  SKEP_CO_TRY(head);
+  co_return ArchiverReply{*head, process.payload()};
 }
 
 asio::awaitable<bool> pass_to_archiver(ArchiveProcess& process, std::string piece, Status& taken) {
@@ -40,6 +80,7 @@ class FillStep final : public ContainerStep {
 
   asio::awaitable<Status> prepare() override {
     container_.refused_edits.clear();
+    conflicts_.clear();
     for (const model::Mount& mount : container_.config.spec.container.mounts) {
       drivers::ContainerMount* prepared = prepared_volume(container_, mount);
       if (!prepared || model::files_image_of(mount).empty()) continue;
@@ -52,6 +93,8 @@ class FillStep final : public ContainerStep {
     }
     co_return Status();
   }
+
+  std::string warning() const override { return conflicts_; }
 
  private:
   // The second archive of the mount's upload; empty if it has none.
@@ -70,28 +113,29 @@ class FillStep final : public ContainerStep {
     SKEP_CO_TRY_ASSIGN(const std::string keys, keys_of(mount));
     const std::string id = model::upload_id(image, keys.empty() ? "" : sha256_hex(keys));
     const async::NameLocks::Guard lock = co_await node.filling.hold(name);
-    std::vector<std::string> words = {node.options.archive_program, "upload", path, ""};
+    const std::string order = archiver::EditOrder{id, part_of(mount)}.text();
+    std::vector<std::string> words = {node.options.archive_program, "upload", path, order};
     SKEP_CO_TRY_ASSIGN(const ArchiverReply present,
                        co_await ask_archiver(words, archiver::Kind::room));
     if (present.payload == id) co_return "";
-    words[1] = "look";
-    SKEP_CO_TRY_ASSIGN(const ArchiverReply look,
-                       co_await ask_archiver(words, archiver::Kind::room));
-    if (!look.payload.empty()) co_return look.payload;
     // Otherwise an old spec could undo a refill, a restore, or another service's edit.
+    if (container_.config.keeps_folders && present.head.has_data) co_return "";
     if (container_.config.keeps_folders && !present.payload.empty())
-      co_return "it has the files of another deploy; `skep service restart` brings these";
+      co_return "it has the files of another deploy";
     const ImageNeed need{image, std::nullopt, image};
     SKEP_CO_TRY_ASSIGN(const TaskImage pulled,
                        co_await while_wanted(container_, node.task_images.ensure(need)));
     ArchiveProcess process(node.loop);
-    SKEP_CO_TRY(process.start({node.options.archive_program,
-                               mount.volume->subpath.empty() ? "edit" : "edit-file", path, id}));
+    words[1] = "edit";
+    SKEP_CO_TRY(process.start(words));
     Status done = co_await while_wanted(container_, stage_layer(process, pulled.id));
     if (done) done = co_await process.commit(keys);
     co_await process.end();
     if (!done && done.error().kind != ErrorKind::conflict) co_return fail(done.error());
-    co_return done ? "" : done.error().message;
+    if (done) co_return "";
+    model::append_item(conflicts_, "; ",
+                       "an edit hasn't arrived in " + mount.target + ": " + done.error().message);
+    co_return done.error().message;
   }
 
   asio::awaitable<Status> stage_layer(ArchiveProcess& process, std::string image_id) {
@@ -108,6 +152,8 @@ class FillStep final : public ContainerStep {
     SKEP_CO_TRY(sent);
     co_return co_await process.stage_piece("");
   }
+
+  std::string conflicts_;
 };
 
 // The UID:GID as which the program works, in a container that starts as `user`. Many images, such
@@ -142,7 +188,7 @@ class OwnerStep final : public ContainerStep {
       if (user.starts_with("0:")) break;
       const async::NameLocks::Guard lock = co_await node.filling.hold(prepared->volume);
       const std::vector<std::string> words = {node.options.archive_program, "chown",
-                                              prepared->source, user};
+                                              prepared->source, user + part_of(mount)};
       const Result<ArchiverReply> done = co_await ask_archiver(words, archiver::Kind::done);
       if (!done) co_return fail(done.error().within("setting the owner of " + mount.target));
     }
@@ -154,19 +200,20 @@ class OwnerStep final : public ContainerStep {
 
 asio::awaitable<Result<FolderLook>> look_at_folder(NodeContext& node, std::string name,
                                                    std::string stamp) {
-  const async::NameLocks::Guard lock = co_await node.filling.hold(name);
-  SKEP_CO_TRY_ASSIGN(const Volume volume, node.volumes.find(name));
-  if (!model::is_plain_volume({volume.driver, volume.options}) || volume.path.empty())
-    co_return fail(ErrorKind::invalid, "volume " + name + " isn't a plain folder");
-  const std::vector<std::string> words = {node.options.archive_program, "look", volume.path, stamp};
-  Result<ArchiverReply> look = co_await ask_archiver(words, archiver::Kind::room);
-  if (!look) {
-    // After a boot, the folder may be on a file system that its driver has yet to mount.
-    SKEP_CO_TRY(co_await node.volumes.driver_of(name));
-    look = co_await ask_archiver(words, archiver::Kind::room);
-  }
-  if (!look) co_return fail(look.error());
-  co_return FolderLook{look->head.has_data, look->payload, std::to_string(look->head.bytes)};
+  const auto ask = [&](std::string path) {
+    return ask_archiver({node.options.archive_program, "look", path, stamp}, archiver::Kind::room);
+  };
+  SKEP_CO_TRY_ASSIGN(const ArchiverReply look, co_await ask_about_folder(node, name, ask));
+  co_return FolderLook{look.head.has_data, std::to_string(look.head.bytes)};
+}
+
+asio::awaitable<Result<std::string>> find_conflicts(NodeContext& node, std::string name,
+                                                    std::string order, std::string list) {
+  const auto ask = [&](std::string path) {
+    return send_list(node, {node.options.archive_program, "compare", path, order}, list);
+  };
+  SKEP_CO_TRY_ASSIGN(const ArchiverReply found, co_await ask_about_folder(node, name, ask));
+  co_return found.payload;
 }
 
 std::unique_ptr<ContainerStep> fill_step(StepContext& container) {

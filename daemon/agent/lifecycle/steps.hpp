@@ -36,13 +36,15 @@ asio::awaitable<Status> ensure_image(StepContext& container);
 // What a project's folder has, compared with its upload (lib/archive/uploads.hpp).
 struct FolderLook {
   bool is_written = false;
-  std::string taken_because;  // why no edit arrives; usually empty
   std::string stamp;
 };
 // Looks at the volume `name`. With the `stamp` of a look that found it unwritten, no content is read
 // unless a file has changed since. Errors: not_found; invalid if it has a driver; the storage's.
 asio::awaitable<Result<FolderLook>> look_at_folder(NodeContext& node, std::string name,
                                                    std::string stamp);
+// As VolumeCopies::conflicts().
+asio::awaitable<Result<std::string>> find_conflicts(NodeContext& node, std::string name,
+                                                    std::string order, std::string list);
 
 // Runs the container's health checks until cancelled, and stores and announces the results.
 // Requires: `container.stored.health` is set, and the container's ContainerTable entry is current.

@@ -67,7 +67,9 @@ struct VolumeCopy {
   // labels in `volume.labels`, and its options must equal `volume.options`.
   std::optional<skep::data::Order> move;
   bool replaces_upload = false;  // see data::Action
-  std::string upload;            // if not empty, the files are marked as the upload with this id
+  // If not empty, the files are marked as the upload with this id. If it has several lines, it is an
+  // EditOrder (lib/archive/upload_list.hpp), and the files are applied as an edit.
+  std::string upload;
 };
 
 // What a capture has found at a name.
@@ -122,9 +124,11 @@ class VolumeCopies {
   // Removes the volume if data::check_removal() agrees. Succeeds if it is missing. Must not be cancelled.
   // Errors: conflict; busy; the driver's.
   virtual boost::asio::awaitable<Status> remove(std::string volume, data::Order order) = 0;
-  // Why the files of a project's folder have become its program's, so that no edit arrives; empty if
-  // they haven't. Errors: not_found; those of the storage.
-  virtual boost::asio::awaitable<Result<std::string>> why_taken(std::string volume) = 0;
+  // The paths in a project's folder that both its program and an upload have changed, each ended by a zero
+  // byte. `order` and `list` are texts of lib/archive/upload_list.hpp. Errors: not_found; invalid; the storage's.
+  virtual boost::asio::awaitable<Result<std::string>> conflicts(std::string volume,
+                                                                std::string order,
+                                                                std::string list) = 0;
 };
 
 }  // namespace skep::agent

@@ -20,6 +20,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "core/base/text.hpp"
 #include "core/rules/project_folders.hpp"
 #include "core/rules/roles.hpp"
 #include "daemon/agent/volumes/volumes.hpp"
@@ -33,6 +34,8 @@ namespace skep::api {
 namespace {
 
 using CopyAction = agent::VolumeCopy::Action;
+
+constexpr uint64_t kListBytesMax = 32 << 20;  // for the 100 000 files of an upload
 
 // Parses the query parameters common to a volume's backup, measure, restore and check.
 Result<agent::VolumeCopy> asked_copy(CopyAction action, const Request& request,
@@ -99,7 +102,8 @@ Answer write_volume(Context& context, const Request& request, Exchange& exchange
   co_return Response::empty(204);
 }
 
-// A restore that can only replace the files of a project's folder, and so needs no administrator.
+// A restore that can only replace the files of a project's folder, and so needs no administrator. The
+// query `upload` is VolumeCopy::upload.
 Answer refill_folder(Context& context, const Request& request, Exchange& exchange) {
   SKEP_CO_TRY_ASSIGN(const agent::Volume volume, context.volumes.find(request.parameter("name")));
   if (request.query.size() != 1 || request.query_value("upload").empty())
@@ -112,10 +116,14 @@ Answer refill_folder(Context& context, const Request& request, Exchange& exchang
   co_return co_await write_volume<CopyAction::restore>(context, restore, exchange);
 }
 
-Answer inspect_folder(Context& context, const Request& request, Exchange&) {
-  SKEP_CO_TRY_ASSIGN(const std::string why,
-                     co_await context.copies.why_taken(request.parameter("name")));
-  co_return Response::json(json_text(nlohmann::json{{"TakenBecause", why}}));
+// The query `upload` is an EditOrder, and the body a list of files (lib/archive/upload_list.hpp).
+Answer list_conflicts(Context& context, const Request& request, Exchange&) {
+  const std::string order(request.query_value("upload"));
+  SKEP_CO_TRY_ASSIGN(const std::string found, co_await context.copies.conflicts(
+                                                  request.parameter("name"), order, request.body));
+  std::vector<std::string> paths = model::split(found, '\0');
+  std::erase(paths, "");
+  co_return Response::json(json_text(nlohmann::json(paths)));
 }
 
 }  // namespace
@@ -128,7 +136,8 @@ const Routes kVolumeCopyRoutes = {
     {"POST", "/skep/v1/volumes/{name}/refill", &refill_folder, kStackDeployOnNode, Fresh::no,
      kStreamedBody, &record_filled_volume},
     {"POST", "/skep/v1/volumes/{name}/check", &write_volume<CopyAction::check>, Role::admin},
-    {"GET", "/skep/v1/volumes/{name}/folder", &inspect_folder, kStackDeployOnNode},
+    {"POST", "/skep/v1/volumes/{name}/conflicts", &list_conflicts, kStackDeployOnNode, Fresh::no,
+     kListBytesMax},
 };
 
 }  // namespace skep::api

@@ -33,7 +33,7 @@ POST:/exec/{id}/resize GET:/exec/{id}/json POST:/containers/{id}/attach POST:/co
 PUT:/containers/{id}/archive GET:/distribution/{name...}/json GET:/events GET:/networks GET:/networks/{id} DELETE:/networks/{id}
 GET:/configs GET:/configs/{id} DELETE:/configs/{id} GET:/secrets GET:/secrets/{id} DELETE:/secrets/{id} GET:/volumes/{name...}
 GET:/skep/v1/images POST:/skep/v1/images/{name...} GET:/skep/v1/blobs POST:/skep/v1/blobs/{digest}
-POST:/skep/v1/volumes/{name}/refill GET:/skep/v1/volumes/{name}/folder POST:/skep/v1/volume-leases
+POST:/skep/v1/volumes/{name}/refill POST:/skep/v1/volumes/{name}/conflicts POST:/skep/v1/volume-leases
 POST:/skep/v1/volume-leases/{id}/keep GET:/skep/v1/volume-leases/{id} DELETE:/skep/v1/volume-leases/{id} GET:/skep/v1/volume-nodes
 POST:/skep/v1/volume-nodes POST:/skep/v1/ui/links POST:/skep/v1/ui/connections POST:/skep/v1/ui/logout POST:/skep/v1/ui/tickets
 GET:/skep/v1/placement-groups POST:/skep/v1/services/{id}/promote POST:/skep/v1/services/{id}/rebalance

@@ -86,7 +86,8 @@ ROOT_URLCONF, urlpatterns, DEBUG = "settings", [], True
     count = migrations()
     node1.skep(f"cp {project.name}_db:/var/lib/postgresql/data pgdata", cwd=project.folder)
     project.write("pgdata/PG_VERSION", "9.6")
-    assert deploy(project).splitlines()[-1] == Matching("^WARNING: the edit hasn't arrived in ./pgdata")
+    project.deploy(fails="./pgdata, a database,")
+    project.deploy("--keep pgdata")
     node1.skep("service restart", f"{project.name}_db")
     assert migrations() == count != "0"
 

@@ -13,7 +13,7 @@ import subprocess
 import pytest
 
 from harness import DOCKER, FROM_OUTSIDE, SKEP, Matching, background, curl, eventually, node1, node2, node3, run
-from projects import project  # noqa: F401
+from projects import Project, project  # noqa: F401
 
 pytestmark = pytest.mark.endurance
 
@@ -49,18 +49,162 @@ def test_an_edit_arrives_and_is_rolled_back_beside_the_programs_files(project):
     assert project.run("app", "cd /app/config; cat settings sub/gone log") == ["oldsoonmine"]
 
 
-@pytest.mark.parametrize("script, reason", [("echo 3 >/data/new", "overwrite the program's own ./new"), ("rm /data/a", "removed"),
-                                            ("echo rows >/data/b-wal", "changed ./b")])
-def test_an_edit_never_replaces_what_the_program_did(project, script, reason):
-    project.write("data/a", "1")
-    project.write("data/b", "1")
+def versions_of(project):
+    return {one["ID"]: one["Version"] for kind in ("services", "configs") for one in node1.get(f"/{kind}")
+            if one["Spec"]["Name"].startswith(project.name)}
+
+
+def test_code_arrives_after_the_program_has_emptied_its_cache(project):
+    project.write("index.php", "old")
+    project.write("storage/cache/.gitignore", "*")
+    project.service("app", ".:/app")
+    project.deploy()
+    project.run("app", "cd /app/storage; rm cache/.gitignore; printf photo >upload")
+    project.write("index.php", "new")
+    project.deploy()
+    assert project.run("app", "cd /app; ls -A storage/cache; cat index.php storage/upload") == ["newphoto"]
+
+
+def test_a_conflict_changes_nothing_and_is_settled_file_by_file(project):
+    for name in ("mine", "theirs", "code", ".env"):
+        project.write(f"data/{name}", "1")
     project.service("app", "./data:/data")
     project.deploy()
-    before = project.run("app", f"{script}; grep -r . /data | sort")
-    project.write("data/b", "2")
-    project.write("data/new", "2")
-    assert project.deploy().splitlines()[-1] == Matching(f"^WARNING: the edit hasn't arrived in ./data: .*{reason}.*--refill")
-    assert project.run("app", "grep -r . /data | sort") == before
+    project.run("app", "cd /data; for name in mine theirs photo .env; do printf 3 >$name; done")
+    before = versions_of(project), node1.get("/skep/v1/images")
+    project.write("data/.env", "2")
+    project.deploy("-d", fails="`--keep ./data/.env`.*`--refill ./data/.env`")
+    for name in ("mine", "theirs", "code"):
+        project.write(f"data/{name}", "2")
+    project.deploy("--dry-run", fails="./data/mine on node2\n  ./data/theirs on node2")
+    project.deploy("--refill data/mine --keep data/.env", fails="changed:\n  ./data/theirs on node2\nDeploy")
+    assert (versions_of(project), node1.get("/skep/v1/images")) == before
+    show = "cd /data; cat mine theirs code photo .env"
+    assert project.run("app", show) == ["33133"]
+    project.deploy("--refill data/mine --keep data/theirs --keep data/.env")
+    assert project.run("app", show) == ["23233"]
+    assert "Nothing to change" in project.deploy()
+
+
+def test_a_database_on_this_computer_stays_out_until_it_is_asked_for(project):
+    project.write("code", "1")
+    project.service("app", ".:/app")
+    project.service("db", "./pg:/pg")
+    project.deploy()
+    project.run("db", "cd /pg; printf 16 >PG_VERSION; printf 3 >table")
+    [task] = node1.running(f"{project.name}_db")
+    for name, text in (("pg/PG_VERSION", "16"), ("pg/other", "2"), ("code", "2")):
+        project.write(name, text)
+    project.deploy(fails="changed:\n  ./pg, a database, on node2\nDeploy")
+    project.deploy("--refill pg/other", fails="belongs to a database's folder")
+    project.deploy("--keep pg")
+    assert project.run("app", "cd /app; echo $(cat code; ls pg)") == ["2PG_VERSION table"]
+    assert [one["ID"] for one in node1.running(f"{project.name}_db")] == [task["ID"]]
+    project.deploy("--keep pg --refill .")
+    assert project.run("db", "echo $(ls /pg)") == ["PG_VERSION table"]
+    project.deploy("--refill pg")
+    assert project.run("db", "echo $(ls /pg)") == ["PG_VERSION other"]
+
+
+def test_a_conflict_that_comes_after_the_check_fails_the_deploy_or_the_rollback(project):
+    project.write("data/a", "1")
+    project.write("data/code", "1")
+    project.service("app", "./data:/data", stop_signal="TERM",
+                    command="sh -c 'trap \"[ ! -e /last ] || printf 3 >/data/a; exit\" TERM; sleep 600 & wait'")
+    project.deploy()
+    project.run("app", "touch /last")
+    project.write("data/a", "2")
+    project.write("data/code", "2")
+    project.deploy(fails="the program has changed ./a too; the stack was rolled back")
+    assert project.run("app", "cat /data/*") == ["31"]
+    project.deploy("--keep data/a")
+    node1.skep("stack rollback", project.name, fails="the program has changed ./a too")
+    assert project.run("app", "cat /data/*") == ["31"]
+    node1.wait_for_task(f"{project.name}_app", "an edit hasn't arrived in /data")
+    project.write("data/a", "1")
+    project.write("data/code", "1")
+    project.deploy(fails="--refill ./data/a")
+    project.deploy("--refill data/a")
+    assert project.run("app", "cat /data/*") == ["11"]
+    assert "Nothing to change" in project.deploy()
+
+
+def test_an_edit_is_refused_while_the_node_with_its_data_is_away(project):
+    project.write("data/a", "1")
+    project.service("app", "./data:/data:rw")
+    project.deploy()
+    before = versions_of(project)
+    node2.stop_skepd()
+    project.write("data/a", "2")
+    project.deploy("-d", fails="can't compare ./data with its data, so nothing was deployed")
+    node2.playground("start")
+    assert versions_of(project) == before
+    eventually(lambda: node1.state_of(node2), "ready")
+
+
+@pytest.mark.parametrize("first", [("db", "saver"), ("db",), ("saver",)], ids="+".join)
+def test_a_path_inside_another_is_one_tree_whichever_came_first(project, first):
+    project.write("data/readme", "1")
+    project.write("data/db/seed", "1")
+    mounts = {"db": "./data/db:/db", "saver": "./data:/data" + (":ro" if "db" in first else "")}
+    for name in first:
+        project.service(name, mounts[name], on=None)
+    project.deploy()
+    project.run(first[0], "cd /db 2>&- || cd /data/db; printf 3 >early")
+    for name, mount in mounts.items():
+        project.service(name, mount, on=None)
+    project.deploy()
+    project.run("db", "printf 4 >/db/late")
+    assert project.run("saver", "cd /data; cat readme db/seed db/early db/late") == ["1134"]
+    assert "Nothing to change" in project.deploy()
+    project.write("data/readme", "2")
+    assert f"update service {project.name}_db" not in project.deploy()
+    project.write("data/db/seed", "2")
+    project.deploy()
+    assert project.run("saver", "cd /data; cat readme db/seed db/early db/late") == ["2234"]
+    del project.services["saver"]
+    project.deploy("--prune")
+    assert project.run("db", "cat /db/seed /db/early /db/late") == ["234"]
+
+
+def test_each_part_of_a_tree_goes_to_the_user_of_its_service(project):
+    project.write("data/readme", "1")
+    project.service("app", "./data:/data", "./data/app.db:/app.db", user="1000")
+    project.service("db", "./data/db:/db", user="2000", depends_on=["app"])
+    project.deploy()
+    project.run("db", "printf 2 >/db/rows")
+    assert project.run("app", "printf 3 >/app.db; cat /data/readme /data/db/rows /data/app.db") == ["123"]
+
+
+def test_a_folder_of_another_project_is_refused_with_a_way_to_share_it(project):
+    project.write("media/film", "1")
+    first, second = Project(project.folder / "first"), Project(project.folder / "second")
+    first.name, second.name = project.name, "player"
+    for one in (first, second):
+        one.service("app", "../media:/media")
+    first.deploy()
+    first.run("app", "printf 2 >/media/song")
+    volume = re.search("`name: (.*)`", second.deploy(fails=f"stack {first.name} has the data of ../media"))[1]
+    second.volumes["media"] = {"external": True, "name": volume}
+    second.service("app", "media:/media")
+    second.deploy()
+    assert second.run("app", "cat /media/*") == ["12"]
+    assert "create service staging_app" in node1.skep("stack deploy --dry-run staging", cwd=first.folder)
+    node1.skep("stack rm player")
+
+
+def test_an_uploads_name_and_digest_tell_nothing_of_its_files(project):
+    """The same files, with the same times, under the same stack's name: all that a guess could repeat."""
+    project.write("pin/pin", "1234")
+    project.service("app", "./pin:/pin")
+    seen = []
+    for _ in range(2):
+        project.deploy()
+        assert "Nothing to change" in project.deploy()
+        [image] = node1.get("/skep/v1/images")
+        seen += [image["Name"], image["Digest"], *node2.get(f"/images/{image['Name']}@{image['Digest']}/json")["RootFS"]["Layers"]]
+        node1.skep("stack rm", project.name)
+    assert len(set(seen)) == 6
 
 
 def test_a_rewritten_file_is_told_from_the_programs_own_files_of_any_size(project):
@@ -195,7 +339,7 @@ def test_a_folder_ties_its_replica_only_once_it_is_written(project):
 
 
 @pytest.mark.daily
-def test_an_edit_arrives_until_the_folder_has_become_the_programs(project):
+def test_an_edit_arrives_unless_the_program_has_changed_the_same_file(project):
     project.write("dags/süb/a", "1", 0o600)
     (project.folder / "dags/link").symlink_to("süb/a")
     project.service("reader", "./dags:/dags:ro")
@@ -212,13 +356,14 @@ def test_an_edit_arrives_until_the_folder_has_become_the_programs(project):
     assert "WARNING" not in project.deploy()
 
     project.write("dags/süb/a", "3")
-    said = project.deploy()
-    assert "WARNING: the edit hasn't arrived in ./dags" in said and "`--refill ./dags` deletes it all for good" in said and "Nothing to change" in said
+    project.deploy(fails="`--keep ./dags/süb/a`")
     assert "stay, with their data" in node1.skep("stack rm", project.name)
-    assert "hasn't arrived in ./dags" in project.deploy()
+    project.deploy(fails="`--refill ./dags/süb/a`")
+    project.write("dags/b", "5")
+    project.deploy("--keep dags/süb/a")
     project.deploy("--refill logs", fails="--refill takes a writable path")
     project.deploy("--refill dags --dry-run")
-    assert project.run("reader", "cat /dags/link") == ["12"]
+    assert project.run("reader", "cat /dags/link /dags/b") == ["12\n5"]
 
     project.deploy("--refill ./dags")
     assert project.run("writer", "echo 4 >>/dags/link && cat /dags/link && ls /dags/new /logs/new 2>&- | cat") == ["34\n/logs/new"]
@@ -349,8 +494,8 @@ def test_from_another_machine_the_role_deploy_uploads_and_refills(project, monke
     deploy("admin")
     project.run("app", "echo 3 >/data/a")
     project.write("data/a", "2")
-    said = deploy("deploy")
-    assert "hasn't arrived in ./data" in said and said.count("WARNING") == 1
+    deploy("deploy", fails="--refill ./data/a")
+    deploy("deploy", "--keep", "./data/a")
     deploy("deploy", "--refill", "./data")
     assert project.run("app", "cat /data/a") == ["2"]
     deploy("admin", "--refill", "data")

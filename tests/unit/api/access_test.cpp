@@ -45,7 +45,7 @@ constexpr char kOpenToDeploy[] = R"(
   POST:/secrets/create POST:/secrets/{id}/update DELETE:/secrets/{id}
   POST:/skep/v1/stacks/{name}/deploy POST:/skep/v1/stacks/{name}/rollback POST:/skep/v1/compose
   POST:/skep/v1/services/{id}/promote POST:/skep/v1/services/{id}/rebalance
-  POST:/skep/v1/services/{id}/run POST:/skep/v1/services/{id}/one-off GET:/skep/v1/volumes/{name}/folder
+  POST:/skep/v1/services/{id}/run POST:/skep/v1/services/{id}/one-off POST:/skep/v1/volumes/{name}/conflicts
   POST:/skep/v1/stacks/{name}/stop POST:/skep/v1/stacks/{name}/start
   POST:/skep/v1/net/audit POST:/skep/v1/net/check POST:/skep/v1/net/trace
   POST:/skep/v1/images/{name...} GET:/skep/v1/blobs POST:/skep/v1/blobs/{digest} POST:/skep/v1/volume-nodes

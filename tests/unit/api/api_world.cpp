@@ -190,7 +190,7 @@ class FakeCopies final : public agent::VolumeCopies {
   agent::VolumeSnapshots& snapshots() override {
     SKEP_ASSERT(false, "no test of the API has snapshots");
   }
-  asio::awaitable<Result<std::string>> why_taken(std::string) override {
+  asio::awaitable<Result<std::string>> conflicts(std::string, std::string, std::string) override {
     co_return fail(not_here());
   }
   asio::awaitable<Status> mark(std::string, data::Order) override { co_return fail(not_here()); }

@@ -16,7 +16,7 @@ TEST_CASE("a refill from a missing file is refused") {
   daemon.host = "unix://" + folder.file("none.sock");
   compose::Project project;
   project.folder = folder.path();
-  const compose::Upload upload{folder.file("app.db"), "./app.db", "shop_app-db", "app.db"};
+  const compose::Upload upload{folder.file("app.db"), "./app.db", "shop_app-db", "app.db", true};
   FolderOptions options;
   options.refill.push_back("./app.db");
   Json body;
