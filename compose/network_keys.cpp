@@ -153,8 +153,7 @@ Status translate_network_attachments(ServiceDraft& service) {
     const Node& network = *stack.project.tree["networks"].find(use.key);
     Json& json = joined[network["name"].text];
     write_fields(kAttachmentFields, use, json);
-    if (has_other_driver(network) || network["external"].is_true())
-      translate_fixed_address(service.node, use, json);
+    translate_fixed_address(service.node, use, json);
     if (use["interface_name"])
       json["DriverOpts"][model::kInterfaceNameOption] = use.take("interface_name").text;
   }

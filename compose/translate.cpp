@@ -34,7 +34,6 @@ constexpr std::pair<const char*, const char*> kRefusedKeys[] = {
 
 // Compose keys that skep ignores, each with the hint that is added to the message about them.
 constexpr std::pair<std::string_view, const char*> kHints[] = {
-    {"ipv4_address", "a task's address changes, so use the service's name"},
     {"ipv6_address enable_ipv6", "networks have no IPv6 yet"},
     {"pull_policy pull_refresh_after", "a deploy looks tags up; see --resolve-image"},
     {"cpu_shares cpuset cpu_count cpu_percent", "use cpus"},

@@ -191,7 +191,7 @@ constexpr OptionRow kClusterOptions[] = {
     {"--hold-feature-level", Takes::flag, "/Orchestration/HoldFeatureLevel",
      "Keep new features off, so that upgraded managers can go back (true|false)"},
     {"--metrics-port", Takes::number, "/MetricsPort",
-     "TCP port on which every node serves metrics without a login, such as 9323 (0: none)"},
+     "TCP port on which every node serves metrics to clients with a token, such as 9323 (0: none)"},
     {"--log-driver", Takes::text, "/TaskDefaults/LogDriver",
      "Logging driver for services that name none", "string", &parse_log_driver},
     {"--log-opt", Takes::pairs, "/TaskDefaults/LogDriver/Options",
@@ -271,6 +271,9 @@ Result<int> init(const OptionTable& options, const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const Json made, daemon.post("/swarm/init", body));
   const std::string node = text_at(made, "");
   std::printf("Swarm initialized: current node (%s) is now a manager.\n\n", node.c_str());
+  SKEP_TRY_ASSIGN(const Json swarm, daemon.get("/swarm"));
+  if (flag_at(swarm, "/Spec/EncryptionConfig/EncryptNetworks"))
+    std::printf("Its networks are encrypted, so open UDP port 7946 between the nodes.\n\n");
   SKEP_TRY(print_join_line(daemon, "worker", node));
   std::printf(
       "To add a manager to this swarm, run 'skep swarm join-token manager' and follow the "

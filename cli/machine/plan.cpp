@@ -13,24 +13,18 @@
 
 #include "cli/values.hpp"
 #include "core/base/text.hpp"
+#include "core/rules/public_addresses.hpp"
 
 namespace skep::cli::machine {
 namespace {
 
 using model::Cidr;
 using model::Ipv4;
+using model::is_public;
 using Surveys = std::vector<Facts>;
 
 constexpr int64_t kManagersWanted = 3;
 constexpr uint8_t kPrivateNetworkPrefix = 16;  // bits; the usual size of a cloud's private network
-constexpr std::string_view kNotPublic[] = {"0.0.0.0/8",     "10.0.0.0/8",     "100.64.0.0/10",
-                                           "127.0.0.0/8",   "169.254.0.0/16", "172.16.0.0/12",
-                                           "192.168.0.0/16"};
-
-bool is_public(Ipv4 address) {
-  return std::ranges::none_of(
-      kNotPublic, [&](std::string_view subnet) { return Cidr::parse(subnet)->contains(address); });
-}
 
 // The machine's interfaces whose address could be advertised to the cluster, best first. An address
 // that another machine in `all` has too is left out.

@@ -423,8 +423,10 @@ Index::Entries Index::entries_of(const model::Task& task) const {
   if (!task.node || (task.ended() && !task.status.reserves_addresses)) return {};
   if (!task.status.local_address && task.addresses.empty()) return {};
   const store::Row<model::Service> service = view_.service(task.service);
+  // A removed service's task keeps its connections while it stops (removed_services.hpp).
   const bool may_publish =
-      service && (!service->ports.empty() || service->spec_version != task.spec_version);
+      service ? !service->ports.empty() || service->spec_version != task.spec_version
+              : !model::ingress_ports_of(*view_.spec_of(task)).empty();
   if (!may_publish && task.addresses.empty()) return {};
   const store::Row<model::Node> host = view_.node(task.node);
   const model::Ipv4 place = host && is_backend(task) ? tunnel_address(*host) : live_address(host);
@@ -445,16 +447,16 @@ Index::Entries Index::entries_of(const model::Task& task) const {
   const std::string hostname = task.addresses.empty() ? "" : hostname_of(task, *own, *host);
   const bool networks_differ = own != present && own->task.networks != present->task.networks;
   for (const model::NetworkAddress& one : task.addresses) {
-    TaskEntry& entry = add(one.network, one.address.address, /*reachable=*/true);
+    TaskEntry& entry = add(one.network, one.address.address, /*reachable=*/service != nullptr);
     entry.hostname = hostname;
     if (networks_differ) entry.former_names = former_names(*own, *present, one.network);
   }
-  if (!service || !task.status.local_address) return entries;
+  if (!may_publish || !task.status.local_address) return entries;
   auto ports = own_ports(*own, *present);
-  if (service->ports.empty() && !ports) return entries;
+  if (service && service->ports.empty() && !ports) return entries;
   // List the task as a backend on ingress too. That needs a balancer on the task's own node, which
   // forwards the traffic of a published port over the last hop to the task.
-  TaskEntry& published = add(ingress_, task.status.local_address, has_balancer(host));
+  TaskEntry& published = add(ingress_, task.status.local_address, service && has_balancer(host));
   published.own_ports = std::move(ports);
   published.private_tunnel = has_private_tunnel(host);
   return entries;

@@ -74,6 +74,32 @@ Status drop_existing_networks(const store::View& view, model::StackChange& chang
   return {};
 }
 
+// Gives `attachment` the id of its network, unless that is among the `created` ones. An overlay has no fixed
+// addresses. But earlier versions ignored them, and the file of a service that runs there must go on deploying.
+Status settle_attachment(const store::View& view, const std::vector<model::NetworkSpec>& created,
+                         const std::string& service, model::NetworkAttachment& attachment,
+                         std::vector<std::string>& warnings) {
+  const std::string name = attachment.target;
+  const store::Row<model::Network> network = view.network_by_name(name);
+  if (network) attachment.target = network->id.str();
+  const auto made = std::ranges::find(created, name, &model::NetworkSpec::name);
+  const bool is_overlay = network ? network->spec.driver == model::kOverlayDriver
+                                  : made != created.end() && made->driver == model::kOverlayDriver;
+  if (!is_overlay) return {};
+  const auto address = attachment.options.extract(model::kAddressOption);
+  if (!address) return {};
+  attachment.options.erase(model::kMacOption);
+  const std::string what = fmt::format(
+      "{} can't answer at {}, because the overlay {} has no fixed addresses; remove "
+      "ipv4_address, and let its clients use the service's name",
+      service, address.mapped(), name);
+  const store::Row<model::Service> present = view.service_by_name(service);
+  if (!present || !model::joins(view.spec_of(*present)->task, attachment.target))
+    return fail(ErrorKind::invalid, what);
+  warnings.push_back(what);
+  return {};
+}
+
 // An unused name, NAME-vN, for a new version of a config or secret. `versions` counts its old ones.
 template <class File>
 std::string version_name(const store::View& view, const std::string& name, size_t versions,
@@ -258,18 +284,7 @@ Result<std::vector<std::string>> plan_deploy(const store::View& view, model::Sta
   }
   for (model::ServiceSpec& spec : wanted.services) {
     for (model::NetworkAttachment& attachment : spec.task.networks) {
-      const store::Row<model::Network> network = view.network_by_name(attachment.target);
-      if (!network) continue;
-      attachment.target = network->id.str();
-      // If a service asks for a fixed IP address on an overlay network, drop the address with a
-      // warning. The translation of the Compose file can't always do this, because the file doesn't
-      // say whether an external network is an overlay.
-      if (network->spec.driver != model::kOverlayDriver ||
-          attachment.options.erase(model::kAddressOption) == 0)
-        continue;
-      attachment.options.erase(model::kMacOption);
-      warnings.push_back("the fixed address of " + spec.name + " is ignored on the overlay " +
-                         network->spec.name + "; use the service's name");
+      SKEP_TRY(settle_attachment(view, wanted.networks, spec.name, attachment, warnings));
     }
   }
   wanted.base = read_stack(view, wanted.stack).fingerprint;

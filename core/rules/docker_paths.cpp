@@ -57,6 +57,18 @@ bool wants_read_api(const ServiceSpec& spec) {
   return label_value(spec.labels, kApiLabel) == "read";
 }
 
+bool binds_socket_read_only(const TaskSpec& task) {
+  if (task.binds_host_paths || task.reads_api_only) return false;
+  bool is_bound = false;
+  for (const Mount& mount : task.container.mounts) {
+    const Counterpart* one = counterpart_of(bound_path(mount));
+    if (!one || one->ours != &NodePaths::api_socket) continue;
+    if (!mount.read_only) return false;
+    is_bound = true;
+  }
+  return is_bound;
+}
+
 std::vector<Mount> node_mounts(const TaskSpec& task, const NodePaths& paths) {
   std::vector<Mount> mounts;
   for (const Mount& mount : task.container.mounts) {

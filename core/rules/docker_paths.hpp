@@ -32,6 +32,10 @@ bool wants_host_paths(const ServiceSpec& spec);
 // Computes TaskSpec::reads_api_only: whether the spec has the label skep.api=read.
 bool wants_read_api(const ServiceSpec& spec);
 
+// Whether the task binds skep's API as Docker's socket, only read-only, and no label decides its rights.
+// Once it is TaskSpec::confined, it can then change nothing, but sees the environments of its node's containers.
+bool binds_socket_read_only(const TaskSpec& task);
+
 // The task's mounts, with binds of Docker's paths redirected to `paths`.
 std::vector<Mount> node_mounts(const TaskSpec& task, const NodePaths& paths);
 

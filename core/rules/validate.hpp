@@ -24,8 +24,8 @@ inline constexpr uint64_t kReplicasMax = 1'000'000;          // of one service
 inline constexpr size_t kLabelsMax = 1024;
 inline constexpr Nanoseconds kHealthTimeMin = std::chrono::milliseconds(1);  // as in Docker
 // Service label: What a bind of Docker's socket leads to. By default it leads to skep's API, with
-// all rights. With `read`, it has only the role `read`. With `host`, binds of Docker's socket and
-// data folder are the machine's own, and aren't redirected to skep's.
+// all rights unless the bind is read-only. With `read`, it has only the role `read`. With `host`, binds
+// of Docker's socket and data folder are the machine's own, and aren't redirected to skep's.
 // Example: skep.api=read
 inline constexpr std::string_view kApiLabel = "skep.api";
 // The prefix of the labels that mark a container as belonging to a task.

@@ -12,6 +12,7 @@
 #include "core/model/limits.hpp"
 #include "core/rules/features.hpp"
 #include "core/scheduler/groups.hpp"
+#include "core/status/exposure.hpp"
 #include "core/status/services.hpp"
 
 namespace skep::status {
@@ -74,6 +75,7 @@ class Assessment {
                               {Check::disks, disks()},
                               {Check::networks, networks()}});
     lost_images();
+    check_exposure(view_, facts_, report_.problems);
     features();
     if (!asks_only_managers(view_)) return;
     for (const Check check : {Check::disks, Check::networks})

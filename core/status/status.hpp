@@ -72,6 +72,8 @@ struct NodeHealth {
   std::string driver_error{};   // the error of a driver that the node needs
   std::string bundled{};        // the archive's programs that it uses: "runc 1.1.5, tini 0.19.0"
   std::string port_error{};     // why it can't listen on the port for users or for metrics
+  // A request that a read-only socket has refused, by the service's name, or "/" and the container's.
+  std::map<std::string, std::string> socket_refusals{};
 };
 
 // Whether the cluster has too many nodes to ask them all for their health.

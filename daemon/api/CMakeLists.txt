@@ -16,7 +16,7 @@ skep_library(skep_api
     logs/log_merge.cpp logs/node_logs.cpp logs/service_logs.cpp logs/task_line.cpp metrics/exposition.cpp
     metrics/families.cpp metrics/metrics_listener.cpp metrics/records.cpp metrics/scrape.cpp page/logins.cpp
     page/page.cpp page/routes.cpp remote/forwarding.cpp remote/node_call.cpp remote/node_client.cpp server/connection.cpp server/routing.cpp
-    server/server.cpp server/tcp_listener.cpp server/tls_listener.cpp skep/compose.cpp skep/stored_images.cpp skep/net.cpp
+    server/read_only_socket.cpp server/server.cpp server/tcp_listener.cpp server/tls_listener.cpp skep/compose.cpp skep/stored_images.cpp skep/net.cpp
     skep/net_trace.cpp skep/plugins.cpp skep/rollouts.cpp skep/service_stats.cpp skep/snapshots.cpp skep/stacks.cpp
     skep/shown_changes.cpp skep/stack_volumes.cpp skep/volume_records.cpp skep/placement_groups.cpp
     skep/volume_heirs.cpp skep/volume_operations.cpp skep/volume_orders.cpp skep/volume_runner.cpp

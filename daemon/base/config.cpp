@@ -559,9 +559,10 @@ names = []
 [metrics]
 # The metrics for Prometheus.
 
-# The address at which this node serves `/metrics` and `/metrics/cadvisor`, without a login and
-# without TLS. If it is empty, the node uses the port of `skep swarm update --metrics-port`, if there
-# is one. With "off", only the API serves them.
+# The address at which this node serves `/metrics` and `/metrics/cadvisor`, without TLS. Clients
+# need the token in the secret `skep-metrics-token`, unless this is a loopback address. If it is empty,
+# the node uses the port of `skep swarm update --metrics-port`, if there is one.
+# With "off", only the API serves them.
 # Example: listen = "10.0.0.5:9323"
 listen = ""
 

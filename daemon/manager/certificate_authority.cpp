@@ -12,6 +12,7 @@
 #include "core/model/codec/common.hpp"
 #include "core/planner/data_paths.hpp"
 #include "core/requests/feature_level.hpp"
+#include "core/requests/joins.hpp"
 #include "core/requests/requests.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
@@ -33,6 +34,20 @@ model::NodeAvailability availability_of(proto::NodeAvailability wanted) {
     default:
       return model::NodeAvailability::active;
   }
+}
+
+Status check_joiners_networks(const store::View& view, const rpc::IssueCertificateRequest& request,
+                              std::string_view source) {
+  constexpr size_t kRoutesMax = 512;  // as many as a node reports
+  std::vector<model::Cidr> routes;
+  for (const std::string& text : request.routes()) {
+    const std::optional<model::Cidr> route = model::Cidr::parse(text);
+    if (route && routes.size() < kRoutesMax) routes.push_back(*route);
+  }
+  if (source.starts_with("::ffff:")) source.remove_prefix(7);  // the listener takes IPv6 too
+  const model::Ipv4 claimed{request.data_path()};
+  return requests::may_join(
+      view, claimed ? claimed : model::Ipv4::parse(source).value_or(model::Ipv4()), routes);
 }
 
 }  // namespace
@@ -105,6 +120,7 @@ asio::awaitable<Result<std::string>> CertificateAuthority::issue_certificate(
     // after the node has joined.
     SKEP_CO_TRY(planner::data_path_is_free(queue_.store(), claimed));
   }
+  SKEP_CO_TRY(check_joiners_networks(queue_.store(), request, caller.remote_address));
   const model::NodeId node{ids_.next()};
   SKEP_CO_TRY_ASSIGN(std::string certificate, sign(request.csr_pem(), node, *role));
   SKEP_CO_TRY_ASSIGN(const pki::PeerIdentity fresh, pki::identity_of(certificate));

@@ -57,6 +57,8 @@ std::string reply_with(std::string result) {
 Result<std::string> GroupHandlers::take_messages(const transport::Caller& caller,
                                                  const std::string& payload) {
   SKEP_TRY_ASSIGN(const auto request, parse_request<rpc::RaftRequest>(payload));
+  if (caller.identity->is_authority)
+    peers_.note_generation({request.generation()}, request.address());
   const Alive alive = alive_;
   for (const std::string& bytes : request.messages()) {
     SKEP_TRY_ASSIGN(raft::Message message, raft::decode_message(bytes));

@@ -248,7 +248,7 @@ Manager::Manager(asio::io_context& loop, ManagerOptions options, EventSink event
   peers.credentials = options_.credentials;
   peers.own_address = options_.advertise_address;
   peers.seed = ids_.next().low;
-  peers.generation_seen = [this](raft::Generation seen) { note_generation(seen); };
+  peers.generation_seen = std::bind_front(&Manager::note_generation, this);
   peers.known_time = [this] { return queue_->known_time(); };
   peers_ = std::make_unique<Peers>(loop.get_executor(), std::move(peers), [this] {
     if (members_) members_->recheck();
@@ -407,11 +407,11 @@ void Manager::note_members() {
 
 // Retires this manager if a peer has a newer generation, meaning that the raft group was recreated
 // without it. Otherwise a majority of the old managers could keep running beside the new group.
-void Manager::note_generation(raft::Generation seen) {
+void Manager::note_generation(raft::Generation seen, const std::string& address) {
   if (raft::ordinal(seen) <= raft::ordinal(generation()) || !options_.on_superseded) return;
   base::log_warning("manager", "the managers are at generation " + raft::text(seen) +
                                    " by now; this one is at " + raft::text(generation()));
-  std::exchange(options_.on_superseded, nullptr)(seen);
+  std::exchange(options_.on_superseded, nullptr)(seen, address);
 }
 
 void Manager::on_leading() {

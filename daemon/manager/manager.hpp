@@ -68,8 +68,8 @@ struct ManagerOptions {
   // `unimplemented`, which means that a newer version of skepd wrote the log.
   std::function<void(const Error&)> log_failed;
   // Called when the group was recreated without this manager, which is now obsolete. Runs on the
-  // loop at most once, and may destroy the manager.
-  std::function<void(raft::Generation)> on_superseded;
+  // loop at most once, and may destroy the manager. It gets the address of a new manager.
+  std::function<void(raft::Generation, const std::string&)> on_superseded;
 };
 
 // A log that was read from disk and verified.
@@ -156,7 +156,7 @@ class Manager {
   void note_members();
   void note_root();
   Status choose_credentials();
-  void note_generation(raft::Generation seen);
+  void note_generation(raft::Generation seen, const std::string& address);
   void on_following();
   void on_applied(const store::Applied& applied);
   void on_leading();

@@ -1,6 +1,6 @@
 find_package(OpenSSL REQUIRED)
 find_package(nlohmann_json REQUIRED)
-skep_library(skep_membership SOURCES address_book.cpp advertise.cpp keyring.cpp
+skep_library(skep_membership SOURCES address_book.cpp advertise.cpp former_managers.cpp keyring.cpp
     lifecycle.cpp log_health.cpp manager_host.cpp node.cpp
     node_control.cpp node_session.cpp plugin_configs.cpp reconcile_loop.cpp recovery.cpp
     role_keeper.cpp spare_file.cpp state.cpp state_copy.cpp swarm_lock.cpp task_host.cpp

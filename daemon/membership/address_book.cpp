@@ -18,6 +18,23 @@ namespace {
 
 using json = nlohmann::json;
 
+std::vector<agent::ManagerAddress> managers_in(const json& list) {
+  std::vector<agent::ManagerAddress> managers;
+  for (const json& entry : list) {
+    managers.push_back({model::NodeId::parse(entry.value("node", "")).value_or(model::NodeId{}),
+                        entry.value("address", "")});
+  }
+  return managers;
+}
+
+json list_of_managers(const std::vector<agent::ManagerAddress>& managers) {
+  json list = json::array();
+  for (const agent::ManagerAddress& manager : managers)
+    list.push_back(
+        {{"node", manager.node ? manager.node.str() : ""}, {"address", manager.address}});
+  return list;
+}
+
 // Throws json::exception if a field has the wrong type.
 MembershipFile membership_of(const json& document) {
   MembershipFile membership;
@@ -28,12 +45,9 @@ MembershipFile membership_of(const json& document) {
   membership.generation = {document.value("generation", uint64_t{0})};
   membership.spread = std::chrono::milliseconds(document.value("spread_ms", uint16_t{0}));
   membership.metrics_port = document.value("metrics_port", uint16_t{0});
-  for (const json& entry : document.value("managers", json::array())) {
-    agent::ManagerAddress manager;
-    manager.address = entry.value("address", "");
-    manager.node = model::NodeId::parse(entry.value("node", "")).value_or(model::NodeId{});
-    membership.managers.push_back(std::move(manager));
-  }
+  membership.metrics_digest = document.value("metrics_digest", "");
+  membership.managers = managers_in(document.value("managers", json::array()));
+  membership.former_managers = managers_in(document.value("former_managers", json::array()));
   return membership;
 }
 
@@ -44,11 +58,9 @@ Status save_membership(const std::filesystem::path& file, const MembershipFile& 
       {"listen", membership.listen_address},       {"advertise", membership.advertise_address},
       {"data_path", membership.data_path_address}, {"interfaces", membership.interfaces},
       {"generation", membership.generation.value}, {"spread_ms", membership.spread.count()},
-      {"metrics_port", membership.metrics_port},   {"managers", json::array()}};
-  for (const agent::ManagerAddress& manager : membership.managers) {
-    document["managers"].push_back(
-        {{"node", manager.node ? manager.node.str() : ""}, {"address", manager.address}});
-  }
+      {"metrics_port", membership.metrics_port},   {"metrics_digest", membership.metrics_digest}};
+  document["managers"] = list_of_managers(membership.managers);
+  document["former_managers"] = list_of_managers(membership.former_managers);
   // The file must survive a power loss: skepd won't start with a certificate but without this file.
   return or_error(ErrorKind::internal, os::replace_file(file, document.dump(2) + "\n"));
 }

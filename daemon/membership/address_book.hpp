@@ -33,7 +33,10 @@ struct MembershipFile {
   // address, if any. If the address changes, the node looks for the new one on that interface.
   std::map<std::string, std::string> interfaces;
   std::chrono::milliseconds spread{};  // paces the node's dials (core/dispatcher/timing.hpp)
-  uint16_t metrics_port = 0;  // the cluster's setting, for a start without a manager; 0: none
+  uint16_t metrics_port = 0;     // the cluster's setting, for a start without a manager; 0: none
+  std::string metrics_digest{};  // of that port's token; empty: there is none
+  // The managers that this node has replaced, by a restore or by `--force-new-cluster`.
+  std::vector<agent::ManagerAddress> former_managers{};
 };
 
 Status save_membership(const std::filesystem::path& file, const MembershipFile& membership);

@@ -10,7 +10,10 @@
 
 #include "core/identity/token.hpp"
 #include "core/requests/requests.hpp"
+#include "core/rules/encryption.hpp"
+#include "core/rules/public_addresses.hpp"
 #include "core/rules/validate.hpp"
+#include "daemon/agent/networks/kernel_tables.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
@@ -88,6 +91,15 @@ Result<std::vector<agent::ManagerAddress>> managers_at(const std::vector<std::st
     managers.push_back({model::NodeId{}, place.str()});
   }
   return managers;
+}
+
+// A Docker Swarm on the same machine has this port.
+Status encryption_port_is_free() {
+  const model::Port port{model::kEncryptionPort, model::PortProtocol::udp};
+  SKEP_TRY_ASSIGN(const std::set<model::Port> taken, agent::listening_ports({port}));
+  if (taken.empty()) return {};
+  return fail(ErrorKind::precondition,
+              "this node can't encrypt: stop the program that has UDP port 7946");
 }
 
 struct NewCluster {
@@ -231,7 +243,20 @@ asio::awaitable<Result<model::NodeId>> Lifecycle::bootstrap(
 
 asio::awaitable<Result<model::NodeId>> Lifecycle::create_cluster(manager::InitRequest request,
                                                                  MembershipFile addresses) {
-  if (request.spec.encrypt_networks.value_or(false)) SKEP_CO_TRY(co_await host_.can_encrypt());
+  const std::string& address = addresses.data_path_address;
+  const bool is_implied = !request.spec.encrypt_networks.has_value() &&
+                          model::is_public(model::Ipv4::parse(address).value_or(model::Ipv4()));
+  if (is_implied) request.spec.encrypt_networks = true;
+  if (request.spec.encrypt_networks.value_or(false)) {
+    Status able = co_await host_.can_encrypt();
+    if (able && is_implied) able = encryption_port_is_free();
+    if (!able && is_implied) {
+      able.error().message = address + " is a public address, and " + able.error().message +
+                             "; or choose a private one with --advertise-addr, or use `skep swarm "
+                             "init --encrypt-networks=false` if you trust that network";
+    }
+    SKEP_CO_TRY(able);
+  }
   SKEP_CO_TRY_ASSIGN(NewCluster made,
                      make_cluster(std::move(request), addresses.advertise_address));
   erase();  // leftovers of an interrupted init
@@ -278,6 +303,7 @@ asio::awaitable<Status> Lifecycle::join(manager::JoinRequest request) {
   transport::JoinOrder order;
   order.remote_addresses = request.remote_addresses;
   order.data_path = model::Ipv4::parse(addresses.data_path_address).value_or(model::Ipv4());
+  order.routes = host_.description().routes;
   order.token = request.token;
   order.availability = request.availability;
   auto credentials = co_await transport::obtain_certificate(loop_, std::move(order));

@@ -101,7 +101,10 @@ manager::ManagerOptions ManagerHost::manager_options(const pki::NodeCredentials&
   options.listen_address = addresses_.get().listen_address;
   options.advertise_address = addresses_.get().advertise_address;
   options.own_address = own_address(addresses_.get().listen_address);
-  options.on_superseded = [this](raft::Generation present) { supersede(present); };
+  options.on_superseded = [this](raft::Generation present, const std::string& address) {
+    supersede(present);
+    on_successor_(address);
+  };
   options.unlock_keys = keyring_.keys();
   options.lock_changed = [this] { loops_.lock.wake(); };
   options.images_changed = images_changed_;

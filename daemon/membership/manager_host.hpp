@@ -78,6 +78,10 @@ class ManagerHost {
   // Closes the Manager, because another manager ran `--force-new-cluster` and so excluded it.
   // `present` is the raft group's new generation.
   void supersede(raft::Generation present);
+  // `found` is called after supersede() with the address of a manager of the new group, if one is known.
+  void on_successor(std::function<void(const std::string&)> found) {
+    on_successor_ = std::move(found);
+  }
   bool superseded() const { return superseded_; }
   void clear_superseded() { superseded_ = false; }
 
@@ -108,6 +112,7 @@ class ManagerHost {
   ReconcileLoops& loops_;
   std::function<void(transport::RpcServer&)> image_routes_;
   std::function<void()> images_changed_ = [] {};
+  std::function<void(const std::string&)> on_successor_ = [](const std::string&) {};
   std::map<uint64_t, manager::Manager::EventSink> sinks_;  // by subscription
   uint64_t last_sink_ = 0;
   async::Signal cluster_changes_{loop_.get_executor()};

@@ -5,6 +5,8 @@
 #include <chrono>
 #include <utility>
 
+#include "daemon/membership/former_managers.hpp"
+
 namespace skep::membership {
 namespace {
 
@@ -54,6 +56,7 @@ asio::awaitable<Status> Node::start() {
   background_.start(role_keeper_.run());
   background_.start(session_.follow_addresses());
   background_.start(lock_.run());
+  background_.start(depose_former_managers(state_, addresses_, manager_));
   for (const agent::ManagerAddress& manager : addresses_.get().managers)
     background_.start(session_.announce_lock(manager));
   background_.start(state_copy_.run());

@@ -36,6 +36,7 @@ manager::Membership NodeControl::membership() const {
   out.node = state_.identity().node;
   out.cluster = state_.identity().cluster;
   out.metrics_port = addresses_.get().metrics_port;
+  out.metrics_digest = addresses_.get().metrics_digest;
   if (state_.locked()) {
     out.state = LocalState::locked;
     out.error = manager::kLockedMessage;

@@ -63,7 +63,18 @@ NodeSession::NodeSession(asio::any_io_executor loop, State& state, AddressBook& 
       host_(host),
       manager_(manager),
       loops_(loops),
-      answered_(loop_) {}
+      answered_(loop_) {
+  manager_.on_successor([this](const std::string& address) {
+    if (!state_.member() || state_.leaving() || stopped_ ||
+        std::ranges::count(addresses_.get().managers, address, &agent::ManagerAddress::address))
+      return;
+    addresses_.set_managers({{model::NodeId(), address}});
+    addresses_.save_soon();
+    const std::string error = state_.error();
+    start(state_.credentials());
+    state_.set_error(error);
+  });
+}
 
 void NodeSession::start(pki::NodeCredentials credentials,
                         std::vector<agent::ManagerAddress> managers) {
@@ -307,10 +318,11 @@ agent::SessionEvents NodeSession::session_events() {
     host_.agent().take_row(row);
     loops_.role.wake();
   };
-  events.on_metrics_port = [this](uint16_t port) {
-    if (addresses_.get().metrics_port == port) return;
+  events.on_metrics_port = [this](uint16_t port, const std::string& digest) {
+    if (addresses_.get().metrics_port == port && addresses_.get().metrics_digest == digest) return;
     MembershipFile updated = addresses_.get();
     updated.metrics_port = port;
+    updated.metrics_digest = digest;
     addresses_.set(std::move(updated));
     addresses_.save_soon();
     manager_.cluster_changes().notify();

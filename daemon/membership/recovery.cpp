@@ -15,6 +15,7 @@
 #include "daemon/base/random_ids.hpp"
 #include "daemon/manager/consensus/recovery.hpp"
 #include "daemon/membership/advertise.hpp"
+#include "daemon/membership/former_managers.hpp"
 #include "daemon/membership/state_copy.hpp"
 #include "daemon/storage/sqlite_log_store.hpp"
 #include "daemon/transport/address.hpp"
@@ -83,6 +84,10 @@ asio::awaitable<Result<model::NodeId>> Recovery::force_new_cluster(manager::Init
     SKEP_CO_TRY_ASSIGN(
         addresses.data_path_address,
         choose_data_path_address(request.data_path_address, addresses.advertise_address));
+  }
+  for (const agent::ManagerAddress& known : addresses.managers) {
+    if (std::ranges::count(addresses.former_managers, known) == 0)
+      addresses.former_managers.push_back(known);
   }
   const bool claims_anew = addresses.data_path_address != addresses_.get().data_path_address;
   SKEP_CO_TRY(force_group_of_one(addresses));
@@ -218,6 +223,9 @@ asio::awaitable<Result<model::NodeId>> Recovery::restore(manager::RestoreRequest
     return {};
   };
   SKEP_CO_TRY(co_await archive_work_.run(std::move(work)));
+  for (const auto& [node, address] : made->former_managers)
+    addresses.former_managers.push_back({node, address});
+  SKEP_CO_TRY(co_await require_silence(addresses.former_managers, made->credentials));
   addresses.managers = {{self.node, addresses.advertise_address}};
   addresses_.set(std::move(addresses));
   const pki::NodeCredentials& credentials = made->credentials;

@@ -107,6 +107,7 @@ asio::awaitable<Result<pki::NodeCredentials>> attempt(asio::any_io_executor loop
   rpc::IssueCertificateRequest issue;
   issue.set_feature_level(static_cast<uint32_t>(model::kNewestFeatureLevel));
   issue.set_data_path(order.data_path.bits);
+  for (const model::Cidr route : order.routes) issue.add_routes(route.str());
   issue.set_token(order.token);
   issue.set_csr_pem(request.csr_pem);
   issue.set_availability(static_cast<proto::NodeAvailability>(order.availability));

@@ -25,6 +25,7 @@ struct JoinOrder {
   model::NodeAvailability availability = model::NodeAvailability::active;
   std::chrono::milliseconds deadline{15'000};  // overall
   model::Ipv4 data_path{};  // the node's address for overlays; refused if another node has it
+  std::vector<model::Cidr> routes{};  // the machine's; refused if they overlap a network
 };
 
 // Gets a joining node's certificate from a manager. Tries the next address if a manager is

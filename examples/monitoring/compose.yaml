@@ -1,6 +1,6 @@
 # Prometheus and Grafana, with a dashboard and alerts for a skep cluster.
 #
-# Before `skep stack deploy`, open the metrics port on every node and create the secret "grafana_password".
+# Before `skep stack deploy`, open the metrics port with its token, and create the secret "grafana_password".
 # docs/guides/monitor.md shows both steps. Grafana is then on port 3000 of every node, with the user "admin".
 #
 # After you edit a file in this folder, deploy again: skep restarts the service that uses it.
@@ -17,6 +17,7 @@ services:
     configs:
       - {source: prometheus, target: /etc/prometheus/prometheus.yml}
       - {source: alerts, target: /etc/prometheus/alerts.yml}
+    secrets: [skep-metrics-token]
     volumes:
       - /var/run/docker.sock:/var/run/docker.sock  # skep mounts its own API here, and Prometheus asks it for the nodes
       - prometheus:/prometheus
@@ -52,6 +53,7 @@ configs:
 
 secrets:
   grafana_password: {external: true}
+  skep-metrics-token: {external: true}
 
 volumes:
   prometheus:

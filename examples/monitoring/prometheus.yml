@@ -7,6 +7,7 @@ rule_files: [alerts.yml]
 
 scrape_configs:
   - job_name: skep
+    authorization: &token {credentials_file: /run/secrets/skep-metrics-token}
     dockerswarm_sd_configs: &nodes
       - host: unix:///var/run/docker.sock
         role: nodes
@@ -17,5 +18,6 @@ scrape_configs:
 
   - job_name: cadvisor
     metrics_path: /metrics/cadvisor
+    authorization: *token
     dockerswarm_sd_configs: *nodes
     relabel_configs: *names

@@ -25,7 +25,7 @@ services:
       placement:
         constraints: [node.role == manager]
       labels:
-        skep.api: read  # without this label, whoever breaks into Traefik is root on every node
+        skep.api: read  # hides the containers' environments too, which Traefik doesn't need
 
   # A first site. Replace it with your own.
   hello:

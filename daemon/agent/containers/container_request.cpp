@@ -20,6 +20,10 @@ namespace {
 constexpr size_t kShortId = 12;
 constexpr std::chrono::nanoseconds kGraceDefault = std::chrono::seconds(10);
 
+bool has_read_only_socket(const model::TaskSpec& task) {
+  return task.confined && model::binds_socket_read_only(task);
+}
+
 }  // namespace
 
 std::string container_hostname(const ContainerConfig& config) {
@@ -99,8 +103,9 @@ void put_mounts(std::vector<drivers::ContainerMount> mounts, drivers::ContainerR
 }
 
 model::NodePaths node_paths(const ContainerConfig& config, const AgentOptions& options) {
-  return {config.spec.reads_api_only ? options.read_api_socket : options.api_socket,
-          options.data_dir + "/logs", options.local_volumes};
+  const bool only_reads = config.spec.reads_api_only || has_read_only_socket(config.spec);
+  return {only_reads ? options.read_api_socket : options.api_socket, options.data_dir + "/logs",
+          options.local_volumes};
 }
 
 Container container_record(const ContainerConfig& config, const ImageConfig& image) {
@@ -125,6 +130,7 @@ Container container_record(const ContainerConfig& config, const ImageConfig& ima
   container.limits = config.spec.limits;
   container.network_of = config.network_of;
   container.is_sidecar_task = !config.spec.network_of.empty();
+  container.has_read_only_socket = has_read_only_socket(config.spec);
   container.log_driver = model::log_driver_of(config.spec);
   container.stop_signal = config.spec.container.stop_signal;
   if (container.stop_signal.empty()) container.stop_signal = image.stop_signal;

@@ -85,8 +85,9 @@ struct Container {
   std::vector<ContainerMount> mounts;
   std::shared_ptr<const StandaloneRecord> standalone{};  // null for a task's container
   std::string network_of{};  // the id of the container whose network namespace it shares, if any
-  bool is_sidecar_task = false;   // its service has the label skep.network-of
-  bool is_attended_task = false;  // its service has the label skep.attended
+  bool is_sidecar_task = false;       // its service has the label skep.network-of
+  bool is_attended_task = false;      // its service has the label skep.attended
+  bool has_read_only_socket = false;  // see model::binds_socket_read_only()
   // skep has paused it to copy a volume, or is about to, and will resume it. An exec waits for that.
   bool is_paused_for_copy = false;
   int execs_starting = 0;  // such a pause waits for these

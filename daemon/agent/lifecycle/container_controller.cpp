@@ -14,6 +14,7 @@
 
 #include "core/base/text.hpp"
 #include "core/base/time_text.hpp"
+#include "core/rules/redaction.hpp"
 #include "daemon/agent/containers/log_reader.hpp"
 #include "daemon/agent/containers/log_request.hpp"
 #include "daemon/agent/errors.hpp"
@@ -148,7 +149,8 @@ asio::awaitable<Result<int64_t>> ContainerController::start() {
   co_await node_.stdio.before_start(id_);
   const Result<drivers::StartedContainer> started = co_await node_.runtime.start(id_);
   if (!started) {
-    const Error& error = started.error();
+    Error error = started.error();  // it may quote the command
+    error.message = model::Redactor(config().spec.container.env)(error.message);
     if (is_temporary(error.kind)) co_return fail(error);
     if (error.kind == ErrorKind::not_found) co_return fail(error.kind, "container disappeared");
     const Error reason = error.within("starting container failed");

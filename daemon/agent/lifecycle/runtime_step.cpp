@@ -3,6 +3,7 @@
 // the container, because that must succeed before any step is undone.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/rules/host_grants.hpp"
+#include "core/rules/redaction.hpp"
 #include "daemon/agent/containers/log_request.hpp"
 #include "daemon/agent/lifecycle/container_controller.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
@@ -30,7 +31,11 @@ class RuntimeStep final : public ContainerStep {
       SKEP_CO_TRY(co_await ensure_image(container_));
       made = co_await create();
     }
-    if (!made) co_return fail(std::move(made).error());
+    if (!made) {
+      const model::Redactor redactor(container_.config.spec.container.env);
+      made.error().message = redactor(made.error().message);  // it may quote the command
+      co_return fail(std::move(made).error());
+    }
     container_.stored.handle = made->handle;
     warning_ = made->warning;
     co_return Status();

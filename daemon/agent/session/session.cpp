@@ -411,7 +411,8 @@ Status AgentSession::State::take_session_item(const LinkPtr& link, const std::st
   if (node) plan.wanted_role = node->role;
   take_trust(link, item);
   for (const rpc::TunnelOrder& order : item.tunnels()) open_tunnel(order);
-  if (events.on_metrics_port) events.on_metrics_port(static_cast<uint16_t>(item.metrics_port()));
+  if (events.on_metrics_port)
+    events.on_metrics_port(static_cast<uint16_t>(item.metrics_port()), item.metrics_digest());
   if (item.has_plugins() && events.on_plugins) {
     std::vector<model::PluginOrder> orders;
     for (const proto::PluginOrder& order : item.plugins().orders()) {

@@ -98,8 +98,9 @@ struct SessionEvents {
   // Receives the managers' record of this node at the start of each session, and when the node's
   // role or availability changes.
   std::function<void(const model::Node&)> on_node;
-  // Receives the cluster's port for metrics, or 0, at the start of each session and after any change.
-  std::function<void(uint16_t)> on_metrics_port;
+  // Receives the cluster's port for metrics, or 0, and the digest of its token, or "". It is called at the
+  // start of each session and after any change.
+  std::function<void(uint16_t, const std::string&)> on_metrics_port;
   // Receives all orders for the cluster's installed plugins, at the start of each session and after any change.
   std::function<void(std::vector<model::PluginOrder>)> on_plugins;
   // Receives the list of managers when it changes. The callback should persist it.

@@ -622,12 +622,8 @@ asio::awaitable<Status> TaskController::drain_and_stop() {
     // unhealthy task as running until it has stopped, so waiting longer wouldn't help.
     if (stored_.status.is_unhealthy()) wait = std::min(wait, model::kDrainDefault);
     const auto end = base::mono_time() + wait;
-    // Stop waiting if the service is removed, since no other task could take over the requests.
-    while (!container_.exit() && base::mono_time() < end &&
-           !node_.networks.cluster.lost_its_service(stored_.assigned.task)) {
-      const model::Nanoseconds left = end - base::mono_time();
-      co_await container_.changed().changed_within(std::min(left, model::kDrainDefault));
-    }
+    while (!container_.exit() && base::mono_time() < end)
+      co_await container_.changed().changed_within(end - base::mono_time());
   }
   interrupt_sidecars();
   co_return co_await container_.stop();

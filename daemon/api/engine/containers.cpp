@@ -153,7 +153,13 @@ Answer list_containers(Context& context, const Request& request, Exchange& excha
 Answer inspect_container(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const ContainerRow container,
                      context.containers.find(request.parameter("id")));
-  co_return Response::json(container_to_json(*shown_to(request.principal.role, container)));
+  const ContainerRow shown = shown_to(request.principal.role, container);
+  if (!request.from_read_only_socket || model::is_system_name(container->name))
+    co_return Response::json(container_to_json(*shown));
+  agent::Container with_environment = *shown;  // nginx-proxy routes by VIRTUAL_HOST
+  with_environment.env = container->env;
+  with_environment.spec.env = container->spec.env;
+  co_return Response::json(container_to_json(with_environment));
 }
 
 // Streams the container's log to the client. The reference parameters stay valid because the

@@ -1,5 +1,6 @@
 // Cluster endpoints: init, join, leave, inspect, rotate tokens and the unlock key, unlock.
 // SPDX-License-Identifier: Apache-2.0
+#include "core/rules/metrics_token.hpp"
 #include "core/rules/validate.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/handler/context.hpp"
@@ -76,12 +77,24 @@ Answer inspect_swarm(Context& context, const Request& request, Exchange&) {
   co_return Response::json(docker_json::swarm_to_json(view));
 }
 
+// This is no check of the write itself, because a restore sets the port before it brings the secrets.
+Status check_metrics_token(const store::View& store, const model::ClusterSpec& spec) {
+  if (spec.metrics_port.value_or(0) == 0 ||
+      spec.metrics_port == store.cluster()->spec.metrics_port ||
+      store.by_name<model::Secret>(model::kMetricsSecret))
+    return {};
+  return fail(
+      ErrorKind::precondition,
+      std::string("the port for metrics would admit nobody; first ") + model::kMetricsTokenCure);
+}
+
 Answer update_swarm(Context& context, const Request& request, Exchange&) {
-  SKEP_CO_TRY(need_store(context));
+  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   SKEP_CO_TRY_ASSIGN(const uint64_t version, need_version(request));
   SKEP_CO_TRY_ASSIGN(const model::ClusterSpec spec, docker_json::parse_cluster_spec(request.body));
   SKEP_CO_TRY(model::validate_cluster_spec(spec));
   SKEP_CO_TRY(check_default_log_driver(spec));
+  SKEP_CO_TRY(check_metrics_token(*store, spec));
   manager::TokenRotation rotate;
   rotate.worker = request.query_flag("rotateWorkerToken");
   rotate.manager = request.query_flag("rotateManagerToken");

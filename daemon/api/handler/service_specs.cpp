@@ -229,6 +229,9 @@ void warn_of_kept_labels(const model::ServiceSpec& previous, const model::Servic
   if (!names.empty())
     warnings.push_back("the rollback doesn't take back what protects " + previous.name + " (" +
                        names + "); change that with a deploy or `skep service update`");
+  if (amended.endpoint != previous.endpoint)
+    warnings.push_back("the rollback leaves out the published ports of " + previous.name +
+                       " that would lead around its site's protection");
 }
 
 void warn_of_heirs(const store::View& after, const model::ServiceSpec& removed,

@@ -39,7 +39,8 @@ struct Request {
   std::string body;
   bool streams_body = false;  // `body` is empty, and Exchange::read_body() gives it in pieces
   bool forwarded = false;     // a manager has sent it through an API tunnel
-  std::string login;          // the id of the web page's login that sent it; usually empty
+  bool from_read_only_socket = false;  // see server/read_only_socket.hpp
+  std::string login;                   // the id of the web page's login that sent it; usually empty
   // Request headers that only the web UI's listener uses. Empty if absent.
   std::string host, origin, bearer_token, websocket_key;
 

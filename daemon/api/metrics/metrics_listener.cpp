@@ -3,8 +3,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/metrics/metrics_listener.hpp"
 
+#include "core/rules/metrics_token.hpp"
 #include "daemon/api/http/stream.hpp"
 #include "daemon/base/async/spawn.hpp"
+#include "daemon/pki/token_digest.hpp"
 
 namespace skep::api {
 namespace {
@@ -37,7 +39,21 @@ Status MetricsListener::start(const std::string& address) {
   if (address.empty() || address == kPortOff) return {};
   SKEP_TRY_ASSIGN(const auto endpoint,
                   parse_listen_address("metrics.listen", address, kMetricsPort));
+  is_on_loopback_ = endpoint.address().is_loopback();
   return port_.open("metrics.listen", endpoint);
+}
+
+Result<const Route*> MetricsListener::admit(Request& request, std::string_view target) const {
+  if (is_on_loopback_) return routes_.admit(request, target);
+  const std::string digest = control_.membership().metrics_digest;
+  if (digest.empty()) {
+    return fail(ErrorKind::unauthenticated,
+                std::string("this port admits nobody yet; ") + model::kMetricsTokenCure);
+  }
+  if (pki::token_digest(request.bearer_token) == digest) return routes_.admit(request, target);
+  return fail(ErrorKind::unauthenticated, std::string("send the content of the secret ") +
+                                              model::kMetricsSecret +
+                                              " in the header `Authorization: Bearer TOKEN`");
 }
 
 asio::awaitable<void> MetricsListener::serve(asio::ip::tcp::socket socket, std::string source) {
@@ -48,7 +64,7 @@ asio::awaitable<void> MetricsListener::serve(asio::ip::tcp::socket socket, std::
   if (!slot) co_return;
   model::Principal principal{"metrics:" + source, Role::read};
   const auto served = serving_.insert(stream.get()).first;
-  co_await server_.serve(std::move(stream), std::move(principal), routes_);
+  co_await server_.serve(std::move(stream), std::move(principal), *this);
   serving_.erase(served);
   slots_.release(*slot);
 }

@@ -20,6 +20,7 @@
 #include "daemon/api/http/stream.hpp"
 #include "daemon/api/page/page.hpp"
 #include "daemon/api/server/connection.hpp"
+#include "daemon/api/server/read_only_socket.hpp"
 #include "daemon/api/server/routing.hpp"
 #include "daemon/api/skep/volume_runner.hpp"
 #include "daemon/api/socket/handover.hpp"
@@ -73,12 +74,6 @@ using boost::system::error_code;
 // The most connections per Unix socket. Each socket is counted separately, so that tasks which fill
 // one API socket can't lock an administrator out of another.
 constexpr size_t kConnectionsMax = 1024;
-
-// "uid:1000": the account of the process that connected.
-std::string peer_name(Protocol::socket& socket) {
-  const std::optional<ucred> peer = peer_credentials(socket.native_handle());
-  return peer ? "uid:" + std::to_string(peer->uid) : "uid:unknown";
-}
 
 // Routes the requests that a manager sends through an API tunnel, and marks them as forwarded.
 class TunnelRouter final : public Router {
@@ -153,9 +148,17 @@ asio::awaitable<void> ApiServer::Impl::accept(Listener& listener) {
 
 asio::awaitable<void> ApiServer::Impl::serve_local(Listener& listener, Protocol::socket socket) {
   if (listener.connections >= kConnectionsMax) co_return;  // drops the connection
-  model::Principal principal{peer_name(socket), listener.role};
+  const std::optional<ucred> peer = peer_credentials(socket.native_handle());
+  model::Principal principal{peer ? "uid:" + std::to_string(peer->uid) : "uid:unknown",
+                             listener.role};
   ++listener.connections;
-  co_await serve(Stream::over(std::move(socket)), std::move(principal), dispatcher);
+  std::string container;
+  if (peer && listener.role == Role::read)
+    container = co_await container_with_read_only_socket(context, peer->pid);
+  const ReadOnlySocketRouter of_container(dispatcher, context, container);
+  const Router* router = &dispatcher;
+  if (!container.empty()) router = &of_container;
+  co_await serve(Stream::over(std::move(socket)), std::move(principal), *router);
   --listener.connections;
 }
 

@@ -18,6 +18,7 @@
 #include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/metrics/families.hpp"
 #include "daemon/api/remote/node_client.hpp"
+#include "daemon/api/server/read_only_socket.hpp"
 #include "daemon/api/status/cluster_snapshot.hpp"
 #include "daemon/api/status/facts.hpp"
 #include "daemon/base/async/signal.hpp"
@@ -29,7 +30,8 @@
 namespace skep::status {
 // A field that an older node doesn't send gets its default.
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(NodeHealth, disk_percent, disk_error, drift,
-                                                network_error, driver_error, bundled, port_error)
+                                                network_error, driver_error, bundled, port_error,
+                                                socket_refusals)
 }  // namespace skep::status
 
 namespace skep::api {
@@ -78,6 +80,7 @@ Answer own_node_health(Context& context, const Request&, Exchange&) {
   for (const auto& [setting, error] : context.shared.port_errors) {
     if (!error.empty()) node_health.port_error = error;
   }
+  node_health.socket_refusals = socket_refusals(context);
   // If skep was installed from its release archive, the installer has set SKEP_BUNDLED to the
   // archive's programs that this node uses, such as "runc 1.1.5, tini 0.19.0".
   if (const char* bundled = std::getenv("SKEP_BUNDLED")) node_health.bundled = bundled;

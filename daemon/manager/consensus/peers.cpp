@@ -60,12 +60,21 @@ constexpr size_t kLearntAddressBytesMax = 512;
 }  // namespace
 
 // State shared with the send queues (Lane), which may outlive the Peers object.
-struct Peers::Shared {
+struct Peers::Shared : std::enable_shared_from_this<Shared> {
   Shared(asio::any_io_executor on, PeersOptions with, std::function<void()> to)
       : loop(std::move(on)),
         options(std::move(with)),
         changed(std::move(to)),
         random(options.seed) {}
+
+  // The callback is posted to the event loop, because it may destroy the caller.
+  void note_generation(raft::Generation seen, std::string address) {
+    if (seen.value == 0) return;
+    asio::post(loop, [self = shared_from_this(), seen, from = std::move(address)] {
+      if (!self->stopped && self->options.generation_seen)
+        self->options.generation_seen(seen, from);
+    });
+  }
 
   asio::any_io_executor loop;
   PeersOptions options;
@@ -202,12 +211,14 @@ asio::awaitable<Status> Peers::Lane::dial() {
   asking_ = false;
   SKEP_CO_TRY_ASSIGN(client_, co_await transport::RpcClient::connect(
                                   shared_->loop, std::move(address), std::move(options)));
-  if (place_.node && client_->server()->node != place_.node) {
-    co_return fail(ErrorKind::precondition, "at " + place_.address + " there is node " +
-                                                client_->server()->node.str() + ", not node " +
-                                                place_.node.str());
-  }
-  co_return Status{};
+  const auto client = client_;
+  if (!place_.node || client->server()->node == place_.node) co_return Status{};
+  // A snapshot may have been restored at the member's address. An empty batch asks for the generation there.
+  const Result<std::string> answer = co_await client->call(Method::raft, "", kCallDeadline);
+  if (answer) note_generation(*answer);
+  co_return fail(ErrorKind::precondition, "at " + place_.address + " there is node " +
+                                              client->server()->node.str() + ", not node " +
+                                              place_.node.str());
 }
 
 // Sends the next batch of raft messages to the member. A snapshot chunk fills a whole batch and
@@ -251,14 +262,10 @@ asio::awaitable<void> Peers::Lane::ask(std::shared_ptr<transport::RpcClient> cli
 }
 
 // A peer's reply states the raft group's generation, a number that changes when the group is
-// recreated (`--force-new-cluster`). Passes that number to the callback generation_seen. The
-// callback is posted to the event loop, because it may destroy this object.
+// recreated (`--force-new-cluster`). Passes that number to the callback generation_seen.
 void Peers::Lane::note_generation(const std::string& answer) {
   rpc::RaftReply reply;
-  if (!reply.ParseFromString(answer) || reply.generation() == 0) return;
-  asio::post(shared_->loop, [shared = shared_, seen = raft::Generation{reply.generation()}] {
-    if (!shared->stopped && shared->options.generation_seen) shared->options.generation_seen(seen);
-  });
+  if (reply.ParseFromString(answer)) shared_->note_generation({reply.generation()}, place_.address);
 }
 
 // Encodes the next queued messages as a RaftRequest. SnapshotRequest has the same wire format.
@@ -361,6 +368,10 @@ void Peers::learn(raft::RaftId member, const std::string& address) {
   if (known == address) return;
   known = address;
   links_.erase(member);
+}
+
+void Peers::note_generation(raft::Generation generation, std::string address) {
+  shared_->note_generation(generation, std::move(address));
 }
 
 Peers::Link* Peers::link_to(raft::RaftId member) {

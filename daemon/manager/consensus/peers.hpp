@@ -26,9 +26,9 @@ struct PeersOptions {
   pki::NodeCredentials credentials;
   std::string own_address;  // host:port, sent with every batch
   uint64_t seed = 0;        // for the backoff jitter
-  // Called asynchronously with the generation in each peer's response. The generation changes when
-  // the raft group is recreated, as by `--force-new-cluster`.
-  std::function<void(raft::Generation)> generation_seen;
+  // Called asynchronously with the generation in each peer's response, and that peer's address. The
+  // generation changes when the raft group is recreated, as by `--force-new-cluster`.
+  std::function<void(raft::Generation, const std::string&)> generation_seen;
   // Returns the time on the clock that all managers share, and the raft log index up to which that
   // time includes clock corrections (Queue::known_time()). Both are sent with every batch of raft
   // messages.
@@ -59,6 +59,8 @@ class Peers {
   // acknowledgement from the same member. If the member was unreachable, it is redialled at once.
   // Requires: if the store says which node the member is, the message came from that node.
   void learn(raft::RaftId member, const std::string& address);
+  // Passes a generation that the manager at `address` has announced to PeersOptions::generation_seen.
+  void note_generation(raft::Generation generation, std::string address);
 
   // Sends on a best-effort basis. Drops the message if the member has no address.
   void send(const raft::Message& message);

@@ -16,6 +16,16 @@
 namespace skep::manager {
 namespace {
 
+constexpr int64_t kSecondNs = 1'000'000'000;
+constexpr int64_t kGenerationEpochS = 1'767'225'600;  // 2026-01-01
+
+// See formed_at(). Whatever the clock says, the result is above `present`.
+raft::Generation generation_after(raft::Generation present, model::WallTime now, uint32_t random) {
+  const auto seconds = static_cast<uint64_t>(
+      std::clamp<int64_t>(now.unix_ns / kSecondNs - kGenerationEpochS, 0, INT32_MAX / 2));
+  return raft::next_generation({std::max(present.value, seconds << 32)}, random);
+}
+
 // Applies every entry in the log, committed or not.
 Result<store::Store> everything_in(const storage::Loaded& loaded) {
   store::Store all;
@@ -73,11 +83,17 @@ Status install(storage::LogStore& log, const raft::SnapshotPointer& at, const st
 
 }  // namespace
 
+model::WallTime formed_at(raft::Generation generation) {
+  return {(kGenerationEpochS + static_cast<int64_t>(generation.value >> 32)) * kSecondNs};
+}
+
 Result<raft::Generation> force_group_of_one(storage::LogStore& log, const Survivor& survivor,
                                             model::WallTime now, uint64_t random) {
   SKEP_TRY_ASSIGN(const std::optional<storage::Loaded> loaded, log.load());
   if (!loaded) return fail(ErrorKind::precondition, "this manager has no log");
   SKEP_TRY_ASSIGN(const store::Store rows, everything_in(*loaded));
+  const raft::Generation generation =
+      generation_after(loaded->identity.generation, now, static_cast<uint32_t>(random));
   now = std::max(now, rows.last_time());  // only the queue sets the cluster's time back
   store::Draft draft(rows);
   const store::Row<model::Node> row = rows.node(survivor.node);
@@ -93,8 +109,6 @@ Result<raft::Generation> force_group_of_one(storage::LogStore& log, const Surviv
   const raft::MemberDisk self_disk{loaded->identity.member, loaded->identity.incarnation};
   SKEP_TRY_ASSIGN(const raft::Persist batch,
                   raft::force_group_of_one(loaded->restored(), self_disk, std::move(after)));
-  const raft::Generation generation =
-      raft::next_generation(loaded->identity.generation, static_cast<uint32_t>(random));
   SKEP_TRY(log.persist_with_generation(generation, batch));
   return generation;
 }
@@ -128,7 +142,9 @@ Result<RestoredGroup> restore_group(storage::LogStore& log, const storage::Archi
   }
   raft::RaftId member{cluster.last_raft_id};
   rows.each_node([&](const store::Row<model::Node>& node) {
-    if (node->manager) member = std::max(member, raft::RaftId{node->manager->raft_id});
+    if (!node->manager) return;
+    member = std::max(member, raft::RaftId{node->manager->raft_id});
+    made.former_managers[node->id] = node->manager->address;
   });
   member = member.next();
   const store::Row<model::Node> row = rows.node(survivor.node);
@@ -145,7 +161,7 @@ Result<RestoredGroup> restore_group(storage::LogStore& log, const storage::Archi
   const raft::MemberDisk disk{member, {random | 1}};
   const raft::Configuration alone{{member}, {}, {}, {disk}};
   const raft::Generation generation =
-      raft::next_generation(manifest.generation, static_cast<uint32_t>(random >> 32));
+      generation_after(manifest.generation, now, static_cast<uint32_t>(random >> 32));
   const storage::Identity identity{cluster.id, survivor.node, member, disk.incarnation, generation};
   SKEP_TRY(log.initialise(identity, alone));
   if (made.unlock_key) SKEP_TRY(log.set_unlock_key(made.unlock_key));

@@ -38,8 +38,13 @@ Result<pki::NodeCredentials> credentials_from_log(storage::LogStore& log, model:
 
 struct RestoredGroup {
   pki::NodeCredentials credentials;
-  std::optional<storage::UnlockKey> unlock_key;  // the log's key, if the swarm is locked
+  std::optional<storage::UnlockKey> unlock_key;            // the log's key, if the swarm is locked
+  std::map<model::NodeId, std::string> former_managers{};  // their addresses in the archive
 };
+
+// When a forced or restored group was formed, rounded up to a second. Its generation counts the seconds, so
+// that the later of two recoveries wins even if it begins with an older snapshot.
+model::WallTime formed_at(raft::Generation generation);
 
 // Creates this machine's raft log from `archive`, a backup of a cluster's state. The machine
 // becomes that cluster's only manager. It gets a new raft id, and the raft group gets a new

@@ -16,6 +16,7 @@
 #include <memory>
 
 #include "core/base/printable.hpp"
+#include "core/base/text.hpp"
 #include "core/data/prunes.hpp"
 #include "core/dispatcher/dead_disk.hpp"
 #include "core/identity/expiry.hpp"
@@ -26,6 +27,7 @@
 #include "core/requests/network_requests.hpp"
 #include "core/requests/requests.hpp"
 #include "core/requests/volume_requests.hpp"
+#include "core/rules/metrics_token.hpp"
 #include "core/rules/networks.hpp"
 #include "daemon/base/async/in_steps.hpp"
 #include "daemon/base/log.hpp"
@@ -603,6 +605,9 @@ void Dispatcher::on_applied(const store::Applied& applied) {
         if (session) session->node_changed();
       }
     }
+    if (const auto* secret = std::get_if<store::Replaced<model::Secret>>(&change);
+        secret && model::lower_case(secret->row().spec.name) == model::kMetricsSecret)
+      tell_all(&Session::node_changed);
     if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
       on_node_changed(*node);
     }

@@ -9,9 +9,11 @@
 #include "core/identity/rotation.hpp"
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
+#include "core/rules/metrics_token.hpp"
 #include "core/rules/plugins.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/manager/dispatch/failure_detector.hpp"
+#include "daemon/pki/token_digest.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 
 namespace skep::manager {
@@ -58,6 +60,8 @@ std::string SessionItems::next(Session& session, size_t session_count) {
   add_trust(&item, session, session_count);
   if (const store::Row<model::Cluster> cluster = queue_.store().cluster()) {
     item.set_metrics_port(static_cast<uint32_t>(cluster->spec.metrics_port.value_or(0)));
+    if (const auto token = queue_.store().by_name<model::Secret>(model::kMetricsSecret))
+      item.set_metrics_digest(pki::token_digest(token->spec.data));
     add_plugins(&item, session, *cluster);
   }
   return item.SerializeAsString();

@@ -259,6 +259,16 @@ ProxyInput gather_within_limit(const store::View& view, model::TaskSpec& proxy,
   return gather_sites(view, proxy, task_lists);
 }
 
+// Whether a removed service still has a task that may be finishing its requests.
+bool has_stopping_task(const store::View& view, model::ServiceId service) {
+  for (std::optional<model::Slot> slot; (slot = view.next_slot(service, slot));) {
+    for (const store::Row<model::Task>& task : view.tasks_of_slot(service, *slot)) {
+      if (const auto node = view.node(task->node); node && !node->is_down()) return true;
+    }
+  }
+  return false;
+}
+
 class HttpsProxy final : public planner::Module {
  public:
   explicit HttpsProxy(model::IdSource& ids) : ids_(ids) {}
@@ -275,6 +285,7 @@ class HttpsProxy final : public planner::Module {
     const auto& [before, after] = change;
     due_ |= before &&
             (!after || before->description.engine_version != after->description.engine_version);
+    due_ |= !removed_sites_.empty() && after && after->is_down();
   }
 
   void on_service(const store::View& view, const planner::Change<model::Service>& change) override {
@@ -282,6 +293,7 @@ class HttpsProxy final : public planner::Module {
     if (before && after && before->spec_version == after->spec_version &&
         before->virtual_ips == after->virtual_ips)
       return;
+    if (!after && watched_.contains(before->id)) removed_sites_[before->id] = before->virtual_ips;
     due_ |= watched_.erase(change.row().id) > 0 || lacks_ports_ || has_logins_;
     if (!after) return;
     const model::Labels& labels = view.spec_of(*after)->labels;
@@ -295,6 +307,7 @@ class HttpsProxy final : public planner::Module {
   void on_task(const store::View&, const planner::Change<model::Task>& change) override {
     due_ |= task_lists_.sites.contains(change.row().service) &&
             (takes_requests(change.before) || takes_requests(change.after));
+    due_ |= !change.after && removed_sites_.contains(change.row().service);
     const auto health_of = [](const store::Row<model::Task>& task) {
       const bool is_checked = task && task->status.health_checked;
       return std::pair(is_checked,
@@ -318,10 +331,13 @@ class HttpsProxy final : public planner::Module {
     const store::Row<model::Service> present = draft.service_by_name(kProxyService);
     model::ServiceSpec spec = present ? *draft.spec_of(*present) : model::ServiceSpec();
     const ProxyInput input = gather_within_limit(draft, spec.task, task_lists_);
+    std::erase_if(removed_sites_,
+                  [&](const auto& site) { return !has_stopping_task(draft, site.first); });
     has_logins_ = std::ranges::any_of(input.sites, [](const Site& site) {
       return !site.location.rules.access.login.name.empty();
     });
     if (spec.task.networks.empty()) return remove_proxy(draft, present);
+    if (present) stay_with_removed_sites(draft.spec_of(*present)->task, spec.task);
     if (model::Cluster cluster = *draft.cluster(); cluster.https_keys.relay_key.empty()) {
       cluster.https_keys.relay_key = model::id_text(ids_.next());
       draft.put(std::move(cluster));
@@ -362,6 +378,18 @@ class HttpsProxy final : public planner::Module {
   }
 
  private:
+  // Leaving a network would cut the open requests to its removed sites.
+  void stay_with_removed_sites(const model::TaskSpec& present, model::TaskSpec& next) const {
+    for (const auto& [site, virtual_ips] : removed_sites_) {
+      for (const model::NetworkAddress& one : virtual_ips) {
+        const std::string network = one.network.str();
+        if (model::joins(present, network) && !model::joins(next, network))
+          next.networks.push_back({.target = network, .internal = true});
+      }
+    }
+    std::ranges::sort(next.networks, {}, &model::network_of);
+  }
+
   // A file's data never changes, so new text makes a new config or secret, which takes the old one's name.
   template <class File>
   model::FileReference store_file(store::Draft& draft, const std::string& name,
@@ -386,6 +414,8 @@ class HttpsProxy final : public planner::Module {
 
   model::IdSource& ids_;
   std::set<model::ServiceId> watched_;  // the sites and the proxy
+  // The virtual IPs of the removed sites whose tasks are still stopping.
+  std::map<model::ServiceId, std::vector<model::NetworkAddress>> removed_sites_;
   TaskLists task_lists_;
   bool due_ = false;
   bool lacks_ports_ = false;  // port 80 or 443 can't be published

@@ -1,10 +1,13 @@
-// Each service first keeps its own rules. Then it adopts those that it would no longer inherit.
+// Each service first keeps its own rules. Then it adopts those that it would no longer inherit. Its ports come last.
 // SPDX-License-Identifier: Apache-2.0
 #include "features/https/rules/rollback.hpp"
 
 #include <algorithm>
 
+#include "core/base/text.hpp"
 #include "core/rules/allowed_clients.hpp"
+#include "core/rules/networks.hpp"
+#include "features/https/rules/side_doors.hpp"
 #include "features/https/rules/site_rules.hpp"
 
 namespace skep::https {
@@ -73,6 +76,59 @@ void adopt_rules(const ServiceSpec& outer, const HttpsRoute& route, ServiceSpec&
   }
 }
 
+bool is_protected(ServiceSpec spec, const HttpsRoute& route, std::span<const ServiceSpec> all) {
+  for (const ServiceSpec& outer : all) {
+    if (outer.name != spec.name && serves_above(outer, route)) adopt_rules(outer, route, spec);
+  }
+  return std::ranges::any_of(rules_in(spec.labels), [&](const Rule& rule) {
+    return rule.protects() && rule.meets(route);
+  });
+}
+
+// Removes the published ports through which everybody would reach `target`.
+void unpublish(ServiceSpec& spec, uint16_t target) {
+  std::vector<model::PortConfig> on_host = spec.task.host_ports;
+  const auto is_open = [&](const model::PortConfig& port) { return is_open_port(port, target); };
+  std::erase_if(spec.endpoint->ports, [&](model::PortConfig port) {
+    for (const model::PortConfig& bound : on_host) {
+      if (port.mode == bound.mode && port.on_node() == bound.on_node())
+        port.address = bound.address;
+    }
+    return is_open(port);
+  });
+  const bool changes_label = std::ranges::any_of(
+      on_host, [&](const model::PortConfig& port) { return port.address && is_open(port); });
+  std::erase_if(on_host, is_open);
+  spec.task.host_ports = on_host;
+  if (!changes_label) return;
+  const std::string label(model::kAddressLabel);  // it may name only published ports
+  spec.labels.erase(label);
+  for (const model::PortConfig& port : on_host) {
+    if (port.address)
+      model::append_item(spec.labels[label], ",",
+                         port.address.str() + ":" + model::port_text(port.on_node()));
+  }
+}
+
+// `present` is null if the rollback brings the service back.
+void keep_ports_shut(const ServiceSpec* present, ServiceSpec& spec,
+                     std::span<const ServiceSpec> all) {
+  for (const HttpsRoute& route : routes_in(spec.labels)) {
+    if (!is_published_to_all(spec, route.port) || !is_protected(spec, route, all) ||
+        (present && is_published_to_all(*present, route.port)))
+      continue;
+    const std::string clients =
+        present ? model::label_value(present->labels, model::kAllowLabel) : "";
+    if (clients.empty()) {
+      unpublish(spec, route.port);
+      continue;
+    }
+    spec.labels[std::string(model::kAllowLabel)] = clients;
+    if (!spec.task.host_ports.empty())
+      spec.task.allowed_clients = model::stored_allowed_clients(spec.labels);
+  }
+}
+
 }  // namespace
 
 void keep_protection(std::span<const ServiceSpec> present, std::span<ServiceSpec> restored) {
@@ -92,6 +148,10 @@ void keep_protection(std::span<const ServiceSpec> present, std::span<ServiceSpec
           adopt_rules(outer, route, heir);
       }
     }
+  }
+  for (ServiceSpec& spec : restored) {
+    const auto before = std::ranges::find(present, spec.name, &ServiceSpec::name);
+    keep_ports_shut(before == present.end() ? nullptr : &*before, spec, restored);
   }
 }
 

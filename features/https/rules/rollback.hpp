@@ -2,7 +2,8 @@
 //
 // A deploy that adds a password may fail for another reason, and its rollback would then serve the site
 // without one. So the rules about access that hold now stay, and no old exception comes back. A rule
-// that the newer spec has removed is restored. Pure; any thread.
+// that the newer spec has removed is restored. Nor does a published port come back that would lead
+// around the rules. Pure; any thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -12,7 +13,7 @@
 
 namespace skep::https {
 
-// FeatureRules::amend_rollback. Changes the labels of `restored`, and adds the secrets that they name.
+// FeatureRules::amend_rollback. Changes the labels and ports of `restored`, and adds the secrets that the labels name.
 void keep_protection(std::span<const model::ServiceSpec> present,
                      std::span<model::ServiceSpec> restored);
 

@@ -9,27 +9,12 @@
 
 #include "core/base/text.hpp"
 #include "core/rules/allowed_clients.hpp"
+#include "core/rules/networks.hpp"
 #include "core/rules/roles.hpp"
 #include "features/https/rules/locations.hpp"
 
 namespace skep::https {
 namespace {
-
-// Whether any client can reach `target` of the service's containers through a published port.
-bool is_published_to_all(const model::ServiceSpec& spec, uint16_t target) {
-  if (!spec.endpoint || spec.labels.contains(std::string(model::kAllowLabel))) return false;
-  const auto leads_there = [&](const model::PortConfig& port) {
-    return port.target == target && port.protocol == model::PortProtocol::tcp;
-  };
-  const auto is_ingress = [&](const model::PortConfig& port) {
-    return leads_there(port) && port.mode == model::PublishMode::ingress;
-  };
-  const auto leaves_the_node = [&](const model::PortConfig& port) {
-    return leads_there(port) && port.address.bits >> 24 != 127;
-  };
-  return std::ranges::any_of(spec.endpoint->ports, is_ingress) ||
-         std::ranges::any_of(spec.task.host_ports, leaves_the_node);
-}
 
 bool is_guarded_by_traefik(const model::ServiceSpec& spec) {
   const auto guards = [](const auto& label) {
@@ -62,6 +47,18 @@ Status may_add_paths(const store::View& before, const store::View& after,
 }
 
 }  // namespace
+
+bool is_open_port(const model::PortConfig& port, uint16_t target) {
+  return port.target == target && port.protocol == model::PortProtocol::tcp &&
+         port.address.bits >> 24 != 127;
+}
+
+bool is_published_to_all(const model::ServiceSpec& spec, uint16_t target) {
+  if (spec.labels.contains(std::string(model::kAllowLabel))) return false;
+  const auto is_open = [&](const model::PortConfig& port) { return is_open_port(port, target); };
+  return std::ranges::any_of(model::ingress_ports_of(spec), is_open) ||
+         std::ranges::any_of(spec.task.host_ports, is_open);
+}
 
 std::vector<SideDoor> side_doors(const store::View& view) {
   std::vector<SideDoor> doors;

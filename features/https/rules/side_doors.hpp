@@ -1,7 +1,7 @@
 // The ways past a site's password, login or list of clients that a user's change can open.
 //
-// A change is refused only for a door that it opens. So an unchanged file deploys, and a rollback and a
-// restore always work. `skep status` names each door that is open. Pure; any thread.
+// A change is refused only for a door that it opens. So an unchanged file deploys, and a restore always
+// works. A rollback leaves a door shut (rollback.hpp). `skep status` names each door that is open. Pure; any thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -15,6 +15,11 @@ struct SideDoor {
   std::string what;  // "web publishes port 80 of its protected site"
   std::string cure;
 };
+
+// Whether `port` leads from other machines to the containers' TCP port `target`.
+bool is_open_port(const model::PortConfig& port, uint16_t target);
+// Whether the service has such a port, and no list of clients for it.
+bool is_published_to_all(const model::ServiceSpec& spec, uint16_t target);
 
 std::vector<SideDoor> side_doors(const store::View& view);
 

@@ -8,7 +8,7 @@ from subprocess import STDOUT
 
 import pytest
 
-from harness import HTTPD, eventually, node1, node2, node3, node4, run
+from harness import BUSYBOX, HTTPD, eventually, node1, node2, node3, node4, run
 from traffic import converged
 
 pytestmark = pytest.mark.endurance
@@ -118,3 +118,48 @@ def test_a_snapshot_is_restored_on_an_empty_machine(new_cluster, tmp_path, monke
     node1.restart()
     eventually(lambda: (node1.state_of(node3), node1.count_running()), ("ready", 3))
     node1.promote(node3)
+
+
+def test_old_managers_that_return_step_down(new_cluster, tmp_path):
+    """The snapshot doesn't know them, but they are a majority, and call the address of the restored one."""
+    new_cluster(3)
+    node1.skep("snapshot save --plain", tmp_path / "snapshot")
+    node1.promote(node2, node3)
+    for node in node2, node3:
+        node.playground("kill")
+    node1.skep("swarm leave --force")
+    node1.skep(f"snapshot restore --advertise-addr {node1.address}", tmp_path / "snapshot")
+    node1.playground("kill")
+    for node in node2, node3:
+        node.playground("start")
+    for node in node2, node3:
+        eventually(lambda: "skep_session_up 1" in node.api.text("/metrics"))
+    node1.playground("start")
+    for node in node2, node3:
+        eventually(lambda: (node.swarm()["ControlAvailable"], node1.state_of(node)), (False, "ready"))
+
+
+def test_a_snapshot_on_another_machine_takes_over_only_when_a_node_follows_it(new_cluster, tmp_path):
+    new_cluster(3)
+    node3.skep("swarm leave")
+    node1.skep("node rm --force", node3.name)
+    node1.skep("snapshot save --plain", tmp_path / "snapshot")
+    for _ in range(2):  # the worker then knows a generation that the snapshot is far from
+        node1.skep("swarm init --force-new-cluster")
+        node1.skep("service create --mode global-job --restart-condition none", BUSYBOX, "true")
+    restore = f"snapshot restore --advertise-addr {node3.address} {tmp_path}/snapshot"
+    node3.skep(restore, fails=f"still has a manager at {node1.address}:2377")
+    assert node3.swarm()["LocalNodeState"] == "inactive"
+
+    # A drill, during which the manager can't be reached.
+    node1.playground("kill")
+    node3.skep(restore)
+    node1.playground("start")
+    eventually(lambda: node3.state_of(node2), "down")
+    assert node1.managers() == {node1.name: "Leader"}
+
+    node1.playground("kill")
+    eventually(lambda: node2.join(node3))
+    node1.playground("start")
+    eventually(lambda: (node1.swarm()["ControlAvailable"], node3.state_of(node1)), (False, "ready"))
+    assert node3.managers() == {node3.name: "Leader"}

@@ -7,12 +7,13 @@ import re
 
 import pytest
 
-from harness import HTTPD, TREE, Node, eventually, node1, node2
+from harness import HTTPD, TREE, Node, after, eventually, node1, node2
 from traffic import OUTSIDE, converged, create, get, inside, socket_in
 
 pytestmark = pytest.mark.cluster(2)
 PATHS = ("/metrics", "/metrics/cadvisor")
 PORT = 9323
+TOKEN = "c2VzYW1l+/w="
 HELD_BYTES = 16 << 20
 
 
@@ -25,10 +26,10 @@ def web():
         task.shell(f"head -c {HELD_BYTES} /dev/zero >/dev/shm/held")
 
 
-def port_status(path):
-    connection = http.client.HTTPConnection(node1.address, PORT, timeout=10)
-    with inside(OUTSIDE):
-        connection.request("GET", path)
+def port_status(path, token=TOKEN, address=node1.address, namespace=OUTSIDE):
+    connection = http.client.HTTPConnection(address, PORT, timeout=10)
+    with inside(namespace):
+        connection.request("GET", path, headers={"Authorization": f"Bearer {token}"} if token else {})
     return connection.getresponse().status
 
 
@@ -44,6 +45,8 @@ def becomes(wanted, *series):
 
 def test_the_port_is_off_by_default_and_serves_only_metrics():
     assert get(node1.address, PORT) == "ConnectionRefusedError", "the port by default"
+    node1.skep(f"swarm update --metrics-port {PORT}", fails="would admit nobody.*skep secret create skep-metrics-token")
+    node1.skep("secret create skep-metrics-token -", input=f"{TOKEN}\n")
     node1.skep(f"swarm update --metrics-port {PORT}")
     eventually(lambda: get(node2.address, PORT) != "ConnectionRefusedError")
     node1.skep(f"service create -d -p {PORT}:80 busybox", fails="the cluster uses it for its metrics")
@@ -57,10 +60,24 @@ def test_the_port_is_off_by_default_and_serves_only_metrics():
     node1.playground("kill")
     node2.restart()
     eventually(lambda: get(node2.address, PORT) != "ConnectionRefusedError")
+    assert port_status(PATHS[0], address=node2.address) == 200
     node1.playground("start")
     becomes([2], 1, "skep_sessions")
     others = ("/", "/_ping", "/services", f"/skep/v1/nodes/{node2.name}/engine/metrics")
     assert [port_status(path) for path in PATHS + others] == [200] * 2 + [404] * 4, "statuses"
+
+
+@after(test_the_port_is_off_by_default_and_serves_only_metrics)
+def test_the_port_needs_the_token_except_on_loopback():
+    assert [port_status(path, token) for path in PATHS for token in ("", "wrong")] == [401] * 4
+    node1.skep("secret rm skep-metrics-token")
+    eventually(lambda: port_status(PATHS[0], address=node2.address), 401)
+    assert port_status(PATHS[0], "", node2.address) == 401
+    node1.skep("status", fails="the port for metrics admits nobody")
+    node1.skep("swarm update --metrics-port 0")
+    node2.configure("metrics", f'listen = "127.0.0.1:{PORT}"')
+    node2.restart()
+    assert port_status(PATHS[0], "", "127.0.0.1", node2.namespace) == 200
 
 
 def test_only_the_leader_counts_tasks(web):

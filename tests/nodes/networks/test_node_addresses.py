@@ -54,7 +54,7 @@ def test_tunnels_pass_one_to_one_nat_and_use_a_second_interface(new_cluster):
     add_interface(node3, "10.77.0.113")
     node1.use_chosen_balancer()
     node2.use_chosen_balancer()
-    node1.skep("swarm init --advertise-addr 198.51.100.1")
+    node1.skep("swarm init --encrypt-networks=false --advertise-addr 198.51.100.1")
     create_web()
     eventually(lambda: get("198.51.100.1", 8080), node1.name)  # moby 27647: published ports were dead, even on one node
 

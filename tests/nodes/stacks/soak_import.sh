@@ -12,7 +12,7 @@ token=
 
 # type_on NODE LINE: as the page's reader would, who agrees to everything.
 type_on() {
-  local line=${2//192.0.2./10.77.0.1}
+  local line=${2//192.168.0./10.77.0.1}
   line=${line//\/var\/lib\/docker/$place$1/docker}
   case $line in
     'systemctl stop docker.socket docker') stop_background "$1" dockerd ;;

@@ -314,16 +314,15 @@ TEST_CASE_METHOD(NetworkedNode, "a backend gets its stop signal only after the d
   CHECK(std::chrono::steady_clock::now() - begun >= std::chrono::milliseconds(400));
 }
 
-TEST_CASE_METHOD(NetworkedNode, "a task drains when scaled away, until its service is removed") {
-  task.service_labels["traefik.enable"] = "true";
+TEST_CASE_METHOD(NetworkedNode, "a task drains even if its service is removed") {
+  task.service_labels["skep.drain-time"] = "1s";
   start();
   task.task.desired = TaskState::remove;
   world.assign({task});
-  world.loop.restart();
-  world.loop.run_for(std::chrono::milliseconds(400));
-  CHECK(world.runtime.stop_grace_ms < 0);
+  const auto begun = std::chrono::steady_clock::now();
   tell({net, true, {}});
-  CHECK(world.until([&] { return world.runtime.stop_grace_ms >= 0; }));
+  REQUIRE(world.until([&] { return world.runtime.stop_grace_ms >= 0; }));
+  CHECK(std::chrono::steady_clock::now() - begun >= std::chrono::milliseconds(900));
 }
 
 TEST_CASE_METHOD(NetworkedNode,

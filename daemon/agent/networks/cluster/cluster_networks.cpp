@@ -320,16 +320,6 @@ bool ClusterNetworks::is_backend(const model::Task& task) const {
   return !task.addresses.empty() || !ports_of(task).empty() || (informed() && awaits_ports());
 }
 
-bool ClusterNetworks::lost_its_service(const model::Task& task) const {
-  const auto has_service = [&](const auto& network) {
-    const endpoints::Table& table = network.second.table();
-    return network.second.behind() ||
-           table.find<endpoints::ServiceEntry>(task.service.bits) != nullptr;
-  };
-  return task.desired == model::TaskState::remove && informed() &&
-         std::ranges::none_of(networks_, has_service);
-}
-
 bool ClusterNetworks::awaits_ports() const {
   if (ingress_ && networks_.at(ingress_).behind()) return true;
   return !informed_ &&

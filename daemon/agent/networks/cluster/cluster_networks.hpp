@@ -80,8 +80,6 @@ class ClusterNetworks {
   std::vector<model::PortConfig> ports_of(const model::Task& task) const;
   // Whether balancers or DNS names point to this task.
   bool is_backend(const model::Task& task) const;
-  // Whether the task is being removed together with its service.
-  bool lost_its_service(const model::Task& task) const;
   // Whether the list of published ports is incomplete: ports were published before skepd restarted
   // and the managers haven't resent them yet, or a large change is still being applied.
   bool awaits_ports() const;

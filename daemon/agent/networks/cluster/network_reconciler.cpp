@@ -114,7 +114,8 @@ void NetworkReconciler::change_table(const endpoints::Change& change) {
 void NetworkReconciler::apply_part(const endpoints::Change& part, const probes::Losses& losses) {
   if (table_.empty()) names_anew_ = true;
   const uint64_t ports_version = table_.ports_version();
-  const std::vector<endpoints::Entry> touched = withdrawals_.apply(table_, part, losses);
+  std::vector<endpoints::Entry> touched = withdrawals_.apply(table_, part, losses);
+  removed_.follow(table_, touched);
   for (const endpoints::Entry& one : touched) mark(one);
   subsets_.follow(table_, touched, context_.plane.self());
   if (!is_ingress()) {

@@ -22,6 +22,7 @@
 #include <set>
 #include <string>
 
+#include "core/endpoints/removed_services.hpp"
 #include "core/probes/withdrawals.hpp"
 #include "daemon/agent/networks/cluster/data_plane.hpp"
 #include "daemon/agent/networks/cluster/host_ports.hpp"
@@ -116,7 +117,7 @@ class NetworkReconciler {
   const endpoints::Table& table() const { return table_; }
   // Returns the network's services and tasks as the managers sent them. Unlike table(), the result
   // doesn't reflect withdraw(), by which this node stops using tasks that it has found to be dead.
-  endpoints::Table table_as_sent() const { return withdrawals_.as_sent(table_); }
+  endpoints::Table table_as_sent() const { return removed_.as_sent(withdrawals_.as_sent(table_)); }
 
  private:
   enum class Feed : uint8_t { awaited, open, closed };
@@ -150,6 +151,7 @@ class NetworkReconciler {
   std::set<model::ServiceId> former_owners_;  // services whose old tasks have other ports
   probes::Losses losses_;
   probes::Withdrawals withdrawals_;
+  endpoints::RemovedServices removed_;
   std::set<SandboxId> users_;
   NumberedSet<endpoints::TaskEntry, drivers::Peer> peers_;
   NumberedSet<endpoints::ServiceEntry, drivers::VirtualIp> virtual_ips_;
