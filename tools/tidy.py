@@ -379,6 +379,7 @@ FOREIGN_TEXT = {
     "plugins/lb-ipvs/rules.cpp": "nft",
     "plugins/net-bridge/firewall.cpp": "nft",
     "plugins/net-bridge/host_firewalls.cpp": "nft",
+    "plugins/net-bridge/input_rules.cpp": "nft and iptables",
     "plugins/runtime-containerd/registry_client.cpp": "libcurl",
     "plugins/runtime-containerd/text.cpp": "containerd, runc and crun",
     "plugins/volume-rbd/ceph.cpp": "Ceph's programs",

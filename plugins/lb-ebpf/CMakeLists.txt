@@ -1,4 +1,4 @@
-# The eBPF balancer: needs the SDK, libbpf and libnl-route. The kernel programs in bpf/ are compiled
+# The eBPF balancer: needs the SDK, libbpf, libnl-route and libnftables. The kernel programs in bpf/ are compiled
 # here and embedded, so a node needs neither a compiler nor kernel headers.
 pkg_check_modules(SKEP_BPF REQUIRED IMPORTED_TARGET libbpf>=1.1)
 pkg_check_modules(SKEP_NL REQUIRED IMPORTED_TARGET libnl-3.0 libnl-route-3.0)
@@ -27,6 +27,6 @@ target_compile_definitions(lb_ebpf_embedded PRIVATE SKEP_OBJECTS="${CMAKE_CURREN
 set(SKEP_HEADERS plugin)
 skep_add_plugin(lb-ebpf driver.cpp hooks.cpp maglev.cpp maps.cpp mesh.cpp overlay.cpp programs.cpp resets.cpp
   services.cpp system.cpp)
-target_link_libraries(lb-ebpf PRIVATE lb_ebpf_embedded PkgConfig::SKEP_BPF PkgConfig::SKEP_NL Threads::Threads)
+target_link_libraries(lb-ebpf PRIVATE lb_ebpf_embedded skep_sdk_net PkgConfig::SKEP_BPF PkgConfig::SKEP_NL Threads::Threads)
 target_include_directories(lb-ebpf PRIVATE ${CMAKE_SOURCE_DIR})
 skep_warnings(lb-ebpf)

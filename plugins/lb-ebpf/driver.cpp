@@ -64,7 +64,8 @@ class EbpfBalancer final : public sdk::BalancerDriver {
             .max_backends = kLargeTableSlots,
             .port_addresses = true,
             .allow_lists = true,
-            .common_tunnel = true};
+            .common_tunnel = true,
+            .firewall = true};
   }
 
   void configure(const sdk::Fields& config, const sdk::Place& place) override {

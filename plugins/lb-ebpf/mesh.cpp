@@ -12,6 +12,7 @@
 #include <array>
 #include <fstream>
 
+#include "sdk/net/firewall_tags.hpp"
 #include "services.hpp"
 
 namespace skep::lb_ebpf {
@@ -22,6 +23,21 @@ constexpr uint32_t kLoopbackIndex = 1;
 constexpr int64_t kTcpIpHeaderBytes = 40;
 constexpr int64_t kEphemeralPortMin = 32'768;
 constexpr const char* kAttachedFile = "mesh-attached";
+
+constexpr const char* kTable = "table ip skep_ebpf";
+static_assert(firewall_tag == net::kEbpfFirewallTag);
+
+// Adding before deleting makes the deletion succeed whether or not the table was there.
+std::string table_removal() {
+  return std::string("add ") + kTable + "\ndelete " + kTable + "\n";
+}
+
+std::string table_commands() {
+  return table_removal() + kTable + " {\nchain passed {\ntype filter hook input priority " +
+         net::kAfterFirewalls + "\nmeta priority != " + std::to_string(firewall_tag) +
+         " accept\nct status dnat accept\n" +  // the operator has led it to another server
+         net::kHandBack + "}\n}\n";
+}
 
 struct LoopbackSwitch {
   const char* name;
@@ -136,6 +152,10 @@ void Mesh::attach(const sdk::IngressTunnel& ingress_tunnel, const sdk::LbEndpoin
     write_number(options_.run_dir / name, before);
     write_number(switch_path(name), value);
   }
+  if (rules_.empty() || nftables_.list(kTable) != rules_) {
+    nftables_.run(table_commands());
+    rules_ = nftables_.list(kTable);
+  }
   reconcile_devices();
 }
 
@@ -143,6 +163,7 @@ void Mesh::detach(const std::filesystem::path& run_dir) {
   if (!std::filesystem::exists(run_dir / kAttachedFile)) return;
   Hooks hooks;
   for (const Device& device : hooks.devices()) hooks.detach(device.index);
+  net::Nftables().run(table_removal());
   for (const LoopbackSwitch& one : kLoopbackSwitches) {
     const std::filesystem::path before = run_dir / one.name;
     if (std::filesystem::exists(before)) write_number(switch_path(one.name), number_in(before));
@@ -229,6 +250,8 @@ std::vector<std::string> Mesh::drift() {
   if (!addresses_.holds(node_owner, local_ranges_) ||
       !addresses_.holds(bridges_owner, bridge_ranges_))
     sentences.push_back("map skep_addresses was changed");
+  if (nftables_.list(kTable) != rules_)
+    sentences.push_back(std::string("nftables ") + kTable + " is missing or was changed");
   if (links_.entries() != wanted_links_) sentences.push_back("map skep_links was changed");
   for (const auto& [name, value] : kLoopbackSwitches) {
     const uint32_t found = number_in(switch_path(name));

@@ -6,6 +6,8 @@
 // with a local source, and datagrams that need fragmenting, with any source. So the sysctls
 // route_localnet, accept_local and a loose rp_filter are set, for loopback only, until detach().
 //
+// One nftables chain returns the packets that have passed the node's firewall to the programs.
+//
 // Destroying a Mesh leaves everything attached.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -15,6 +17,7 @@
 
 #include "hooks.hpp"
 #include "programs.hpp"
+#include "sdk/net/nftables.hpp"
 #include "skep/cpp/lb.hpp"
 
 namespace skep::lb_ebpf {
@@ -43,7 +46,7 @@ class Mesh {
   // requests to a published port.
   int64_t port_max() const;
   // Checks that the kernel is still as attach() set it up. Returns a message for each missing eBPF
-  // program, changed map and changed sysctl.
+  // program, and each changed map, sysctl and rule.
   std::vector<std::string> drift();
 
  private:
@@ -70,6 +73,8 @@ class Mesh {
   Ranges local_ranges_;
   Ranges bridge_ranges_;
   std::map<uint32_t, uint8_t> wanted_links_;
+  net::Nftables nftables_;
+  std::string rules_;  // as the kernel listed them
   std::thread follower_;
 };
 

@@ -105,7 +105,7 @@ std::vector<std::pair<frontend_key, frontend>> Services::add_ports(
       const int64_t target = target_of(*listed, port);
       const uint32_t id = backend_id(*listed);
       if (target == 0) left_out.insert(id);
-      if (target == 0 || target == port.target) continue;
+      if (target == port.target || (target == 0 && protocol == IPPROTO_TCP)) continue;
       own_targets = true;
       entries.backends[own_target_id(id, key.port, protocol)] = {listed->task,
                                                                  {.port = network_port(target)}};
@@ -119,6 +119,7 @@ std::vector<std::pair<frontend_key, frontend>> Services::add_ports(
     frontend& value = ports.emplace_back(key, tables.at(left_out)).second;
     value.own_targets = own_targets;
     value.limited = entries.allowed.empty() ? 0 : 1;
+    value.heeds_firewall = entries.applied.heeds_firewall;
     value.target = network_port(port.target);
     if (!port.address.empty()) value.address = ipv4_address(port.address);
   }

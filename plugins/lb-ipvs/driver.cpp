@@ -281,7 +281,8 @@ class IpvsBalancer final : public sdk::BalancerDriver {
             .needs_ingress_tunnel = true,
             .port_addresses = true,
             .allow_lists = true,
-            .common_tunnel = true};
+            .common_tunnel = true,
+            .firewall = true};
   }
 
   void configure(const sdk::Fields& config, const sdk::Place& place) override {

@@ -102,8 +102,9 @@ void Translator::add_port(Entries& entries, const sdk::LbService& service,
   }
   if (port.protocol == "udp")
     entries.frontends.insert({"udp_numbers", "0x" + hex(frontend.port, 1)});
-  if (service.allow.empty()) return;
   const std::string key = port_key(port, port.published);
+  if (service.heeds_firewall) entries.frontends.insert({"heeding", key});
+  if (service.allow.empty()) return;
   const uint32_t node = sdk::Ipv4Subnet::number_of(options_.node_address).value_or(0);
   bool allows_node = false;
   for (const std::string& cidr : service.allow) {

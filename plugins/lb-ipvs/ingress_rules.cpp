@@ -12,6 +12,7 @@
 
 #include "admission.hpp"
 #include "ingress.hpp"
+#include "sdk/net/firewall_tags.hpp"
 #include "sdk/net/libnl.hpp"
 #include "sdk/net/netlink.hpp"
 #include "skep/cpp/network.hpp"
@@ -160,7 +161,9 @@ constexpr const char* kClientRules = R"(
   }
   chain new_client {
     tcp flags & syn == 0 accept  # IPVS must never see an ACK that conntrack couldn't check
+    meta priority $ebpf_tag accept  # during a swap, lb-ebpf has taken the flow
     jump check_client
+    iif != 0 iifname != $bridges meta l4proto . th dport @heeding meta priority set $tag accept
     meta l4proto udp dnat to $director
     # A cookie would lead a container past the node's forward rules.
     iif 0 dnat to $director
@@ -189,6 +192,38 @@ constexpr const char* kClientRules = R"(
     jump check_client
     iif 0 meta l4proto tcp accept
     goto admit
+  }
+)";
+
+// The rules for a first packet that `new_client` has left to the node's firewall
+// (sdk/net/firewall_tags.hpp). Its copy is translated in the output hook, and conntrack then
+// forwards the rest of the flow. Only a client that the firewall admits gets a cookie.
+constexpr const char* kFirewallRules = R"(
+  set heeding { type inet_proto . inet_service; }
+
+  chain hand_back {
+    $hand_back
+  }
+  # An entry from before the port was published may have the same reply. Conntrack would then give
+  # the client another port.
+  chain keep_port {
+    type nat hook input priority 99
+    meta priority $tag meta l4proto udp snat to ip saddr : udp sport
+  }
+  chain passed {
+    type filter hook input priority $after_firewalls
+    meta priority != $tag accept
+    meta l4proto udp goto hand_back
+    add @half_open { ip saddr . tcp sport . tcp dport } goto hand_back
+    update @flooded { tcp dport } counter name "overflows" goto cookie
+  }
+  # A copy is untracked until it gets a zone.
+  chain track_copies {
+    type filter hook output priority raw
+    meta priority != $tag accept
+    meta l4proto udp ct original zone set $udp_zone
+    meta l4proto tcp ct zone set 0
+    meta priority set none
   }
 )";
 
@@ -317,14 +352,18 @@ Tables ingress_tables(const sdk::IngressTunnel& ingress_tunnel, const sdk::LbEnd
       {"alias_shadowed", for_each_prefix("ip daddr", "@shadowed goto alias_client")},
       {"group", std::to_string(net::kGroupFamily)},
       {"group_mask", std::to_string(net::kGroupFamilyMask)},
+      {"tag", std::to_string(net::kIpvsFirewallTag)},
+      {"ebpf_tag", std::to_string(net::kEbpfFirewallTag)},
+      {"after_firewalls", net::kAfterFirewalls},
+      {"hand_back", net::kHandBack},
       {"cookie_mark", "0x736b636b"},
       {"alias_mark", "0x736b616c"},
       {"aliases", kAliasSubnet},
       {"director_zone", "29547"},  // "sk"
       {"tunnel_zone", "29548"},
       {"udp_zone", "29549"}};
-  const std::string rules =
-      admission_rules() + kTunnelRules + kClientRules + kTranslationRules + kRoutingRules;
+  const std::string rules = admission_rules() + kTunnelRules + kClientRules + kFirewallRules +
+                            kTranslationRules + kRoutingRules;
   return {{"ip", filled(rules, values)}, {"netdev", filled(kDeviceRules, values)}};
 }
 

@@ -65,14 +65,20 @@ constexpr const char* kConfigSchema = R"({
     "bridge": {"type": "string", "default": "skep0", "maxLength": 15,
                "description": "name of that network's bridge"},
     "mtu": {"type": "integer", "default": 1500, "minimum": 576, "maximum": 65535,
-            "description": "bytes, of bridge and containers"}
+            "description": "bytes, of bridge and containers"},
+    "metadata": {"type": "string", "default": "169.254.169.254 169.254.42.42 100.100.100.200",
+                 "description": "IPv4 addresses of clouds' metadata services, with spaces between them"}
   }
 })";
+// Nearly all clouds use the first. The others are Scaleway's and Alibaba's.
+constexpr const char* kMetadataDefault = "169.254.169.254 169.254.42.42 100.100.100.200";
+constexpr size_t kMetadataAddressesMax = 16;  // each is tested for each packet
 
 struct Config {
   Subnet subnet;
   std::string bridge;
   uint32_t mtu = 0;
+  std::vector<std::string> metadata;
   std::string plugin;  // the name that the plugin has on this node
   std::string run_dir;
   bool operator==(const Config&) const = default;
@@ -146,15 +152,28 @@ uint32_t checked_address(const std::string& text, const char* field) {
   return *address;
 }
 
+std::vector<std::string> checked_metadata(const std::string& list) {
+  std::vector<std::string> addresses;
+  for (size_t at = 0; (at = list.find_first_not_of(' ', at)) != list.npos;) {
+    const std::string word = list.substr(at, list.find(' ', at) - at);
+    if (!sdk::Ipv4Subnet::number_of(word) || addresses.size() == kMetadataAddressesMax)
+      throw Failure(SKEP_E_INVALID, "metadata: give up to 16 IPv4 addresses, with spaces between");
+    addresses.push_back(word);
+    at += word.size();
+  }
+  return addresses;
+}
+
 // Adds to the veth description `pair` the packet filters and the static ARP and forwarding entries
 // that the `join` request asks for. Requires: pair.interface, the container's end, is filled in.
-void restrict_pair(const NetworkEntry& network, const Fields& join, net::VethPair& pair) {
+void restrict_pair(const Config& config, const NetworkEntry& network, const Fields& join,
+                   net::VethPair& pair) {
   const bool isolated = join.boolean("isolated", /*fallback=*/false);
   const bool confined = join.boolean("confined", /*fallback=*/false);
   if (confined && !pair.interface.mac.starts_with(kConfinedMacPrefix)) {
     throw Failure(SKEP_E_INVALID, "confined: the endpoint's MAC must begin with 02:43");
   }
-  const net::PortRules rules = {
+  net::PortRules rules = {
       .mac = pair.interface.mac,
       .address = pair.interface.address,
       // A container that acts as a router may send from any source address. Allow that only on an
@@ -166,6 +185,8 @@ void restrict_pair(const NetworkEntry& network, const Fields& join, net::VethPai
       .apart = join.boolean("sealed", /*fallback=*/false) || isolated || confined,
       .peers_only = join.boolean("peers_only", /*fallback=*/false),
       .forwarded = !network.internal};
+  if (rules.forwarded && join.boolean("no_metadata", /*fallback=*/false))
+    rules.dns_only = config.metadata;
   pair.port.ingress = net::filter_from_task(rules);
   pair.port.egress = net::filter_to_task(rules);
   pair.port.mac_behind = rules.mac;
@@ -199,6 +220,7 @@ class BridgeDriver : public sdk::Driver {
   json leave(const json& request);
   json check(const json& request);
   json list(const json&);
+  json firewall_check(const json& request);
 
  private:
   // The driver's settings and its access to the kernel. Created by configure().
@@ -243,7 +265,7 @@ json BridgeDriver::configure(const json& request) {
   const json settings = request.value("config", json());
   if (!settings.is_object()) throw Failure(SKEP_E_INVALID, "config: missing or not an object");
   for (const auto& [name, value] : settings.items()) {
-    if (name != "subnet" && name != "bridge" && name != "mtu") {
+    if (name != "subnet" && name != "bridge" && name != "mtu" && name != "metadata") {
       throw Failure(SKEP_E_INVALID, "config." + name + ": unknown field");
     }
     if (name == "mtu" && !value.is_number_integer()) {
@@ -255,6 +277,7 @@ json BridgeDriver::configure(const json& request) {
   config.bridge = Fields(settings).text("bridge", "skep0");
   check_interface_name(config.bridge, "bridge");
   config.mtu = checked_mtu(settings.value("mtu", int64_t{1500}));
+  config.metadata = checked_metadata(Fields(settings).text("metadata", kMetadataDefault));
   config.plugin = std::filesystem::path(in.text("data_dir", "")).filename();
   config.run_dir = in.text("run_dir", "");
   if (!config.run_dir.starts_with('/')) throw Failure(SKEP_E_INVALID, "run_dir: not absolute");
@@ -484,7 +507,7 @@ json BridgeDriver::join(const json& request) {
   // Replies from the container's published ports must leave through this bridge, even if the
   // container's default route is on another network.
   if (!default_route && !network.internal) pair.interface.gateway_source = pair.interface.address;
-  restrict_pair(network, in, pair);
+  restrict_pair(node().config, network, in, pair);
   net::connect_pair(node().netlink, pair);
   net::add_entry(node().netlink, neighbour_of(endpoint));
   joined_.remember(pair);
@@ -561,6 +584,20 @@ json BridgeDriver::list(const json&) {
                          {"mac", endpoint.mac}});
   }
   return {{"networks", networks}, {"endpoints", endpoints}};
+}
+
+json BridgeDriver::firewall_check(const json& request) {
+  std::vector<InputPort> ports;
+  for (const json& one : request.at("ports"))
+    ports.push_back({Fields(one).text("protocol", "tcp"), Fields(one).integer("port", 0)});
+  json closed = json::array();
+  for (const auto& [port, closure] : node().host_firewalls.closed_among(ports)) {
+    closed.push_back({{"protocol", port.protocol},
+                      {"port", port.number},
+                      {"command", closure.command},
+                      {"partly", closure.partly}});
+  }
+  return {{"closed", closed}};
 }
 
 // Reconnects an endpoint's veth to its bridge, in case the bridge was deleted and then recreated.
@@ -649,16 +686,16 @@ const void* BridgeDriver::interface(std::string_view id) noexcept {
                                    op<&Me::capabilities>, op<&Me::configure>,
                                    op<&Me::probe>,        op<&Me::restore>,
                                    op<&Me::restore_done>, op<&Me::shutdown>};
-  static const skep_network_1 network = {sizeof network,
-                                         0,
-                                         op<&Me::create>,
-                                         op<&Me::remove>,
-                                         op<&Me::endpoint_create>,
-                                         op<&Me::endpoint_remove>,
-                                         op<&Me::join>,
-                                         op<&Me::leave>,
-                                         op<&Me::check>,
-                                         op<&Me::list>};
+  static const skep_network_1 network = {.struct_size = sizeof network,
+                                         .create = op<&Me::create>,
+                                         .remove = op<&Me::remove>,
+                                         .endpoint_create = op<&Me::endpoint_create>,
+                                         .endpoint_remove = op<&Me::endpoint_remove>,
+                                         .join = op<&Me::join>,
+                                         .leave = op<&Me::leave>,
+                                         .check = op<&Me::check>,
+                                         .list = op<&Me::list>,
+                                         .firewall_check = op<&Me::firewall_check>};
   if (id == SKEP_BASE_1) return &base;
   if (id == SKEP_NETWORK_1) return &network;
   return nullptr;

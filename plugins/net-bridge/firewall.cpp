@@ -10,6 +10,7 @@
 #include <string>
 #include <utility>
 
+#include "sdk/net/firewall_tags.hpp"
 #include "sdk/net/libnl.hpp"
 #include "sdk/net/netlink.hpp"
 #include "sdk/net/sysctl.hpp"
@@ -220,8 +221,11 @@ std::string forgers_chain(const std::vector<Firewall::Rule>& rules) {
 // recognize the replies.
 std::string input_chains(const std::vector<Firewall::Rule>& rules) {
   return "chain replies_only {\n ct direction reply return\n drop\n}\n"
-         "chain input {\n type filter hook input priority 0\n ip saddr $subnets jump forgers\n" +
+         "chain input {\n type filter hook input priority 0\n" +
          confined_senders(rules) +
+         // These are outside clients' requests, which a balancer takes back after the firewalls.
+         "meta priority " + std::to_string(net::kEbpfFirewallTag) + " accept\n" + "meta priority " +
+         std::to_string(net::kIpvsFirewallTag) + " accept\n" + "ip saddr $subnets jump forgers\n" +
          // A UDP packet for a published port arrives here if the balancer didn't forward it. Reject
          // it, or the socket that only reserves the port would swallow it silently.
          "meta l4proto udp ct state new socket mark " + std::to_string(SKEP_LB_RESERVED_MARK) +

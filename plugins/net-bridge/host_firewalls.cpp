@@ -18,6 +18,7 @@
 
 #include "firewall.hpp"
 #include "iptables.hpp"
+#include "sdk/os/json.hpp"
 #include "skep/cpp/driver.hpp"
 
 namespace skep::net_bridge {
@@ -125,8 +126,8 @@ constexpr const char* kIptablesAdvice =
     "install the package iptables, and load the modules that it asks for";
 constexpr const char* kFirewalldAdvice = "start it, and allow root to change it over D-Bus";
 
-// The chains on IPv4's forward hook as "FAMILY TABLE NAME", and whether their policy is to drop.
-std::map<std::string, bool> forward_chains(const std::string& listing) {
+// The chains on one of IPv4's hooks as "FAMILY TABLE NAME", and whether their policy is to drop.
+std::map<std::string, bool> chains_on(const std::string& hook, const std::string& listing) {
   std::map<std::string, bool> chains;
   std::istringstream lines(listing);
   std::string family, table, chain;
@@ -136,7 +137,8 @@ std::map<std::string, bool> forward_chains(const std::string& listing) {
     words >> first;
     if (first == "table") words >> family >> table;
     if (first == "chain") words >> chain;
-    if ((family == "ip" || family == "inet") && line.find(" hook forward ") != std::string::npos)
+    if ((family == "ip" || family == "inet") &&
+        line.find(" hook " + hook + " ") != std::string::npos)
       chains[family + " " + table + " " + chain] = line.find("policy drop") != std::string::npos;
   }
   return chains;
@@ -161,6 +163,15 @@ std::optional<std::string> iptables_nft_listing(const std::string& family,
   } catch (const sdk::Failure&) {
     return std::nullopt;
   }
+}
+
+Uplinks find_uplinks() {
+  Uplinks names;
+  std::ifstream routes("/proc/thread-self/net/route");
+  for (std::string name, destination, rest; std::getline(routes >> name >> destination, rest);) {
+    if (destination == "00000000") names.push_back(name);
+  }
+  return names;
 }
 
 }  // namespace
@@ -225,7 +236,7 @@ std::vector<std::string> HostFirewalls::visit(Goal goal) {
   const std::lock_guard lock(mutex_);
   std::vector<std::string> sentences;
   const std::string chains = nftables_.list("chains");
-  std::map<std::string, bool> forward = forward_chains(chains);
+  std::map<std::string, bool> forward = chains_on("forward", chains);
   for (const std::string family : {"ip", "ip6"}) {
     const std::string legacy = family + "tables-legacy", nft = family + "tables-nft";
     if (has_legacy_filter(family)) {
@@ -253,6 +264,48 @@ std::vector<std::string> HostFirewalls::visit(Goal goal) {
   std::erase(sentences, std::string());
   visited_ = std::chrono::steady_clock::now();
   return sentences;
+}
+
+std::map<InputPort, HostFirewalls::Closure> HostFirewalls::closed_among(
+    const std::vector<InputPort>& ports) {
+  std::map<InputPort, Closure> closed;
+  const auto note = [&](const InputPort& port, Clients admitted, const std::string& command) {
+    if (admitted > Clients::some) return;
+    Closure& closure = closed[port];
+    closure.command += (closure.command.empty() ? "" : " && ") + command;
+    closure.partly = closure.partly && admitted == Clients::some;
+  };
+  const Uplinks uplinks = find_uplinks();
+  const auto read_iptables = [&](const std::string& program, const std::string& listing) {
+    for (const InputPort& port : ports)
+      note(port, admitted_by_iptables(listing, port, uplinks),
+           iptables_opening(program, listing, port));
+  };
+  const std::string chains = nftables_.list("chains");
+  std::map<std::string, bool> input = chains_on("input", chains);
+  if (has_legacy_filter("ip"))
+    read_iptables("iptables-legacy", run_iptables("iptables-legacy", "-S", ""));
+  if (const std::optional<std::string> listing = iptables_nft_listing("ip", chains)) {
+    read_iptables("iptables-nft", *listing);
+    input.erase("ip filter INPUT");
+  }
+  std::map<std::string, sdk::json> objects;
+  for (const auto& one : input) {
+    const std::string& chain = one.first;
+    const std::string table = chain.substr(0, chain.rfind(' ') + 1);
+    if (table.starts_with("ip skep_") || table.starts_with("inet skep_")) continue;
+    const NftLookup lookup = [&](const std::string& kind,
+                                 const std::string& name) -> const sdk::json& {
+      const auto [at, is_new] = objects.try_emplace(kind + " " + table + name);
+      const std::string text = is_new ? nftables_.list_json(at->first) : "";
+      if (!text.empty()) at->second = parse_json(text).at("nftables");
+      return at->second;
+    };
+    for (const InputPort& port : ports)
+      note(port, admitted_by_nftables(lookup, chain.substr(table.size()), port, uplinks),
+           nftables_opening(chain, port));
+  }
+  return closed;
 }
 
 }  // namespace skep::net_bridge

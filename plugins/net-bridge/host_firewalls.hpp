@@ -6,7 +6,7 @@
 // networks. Any other nftables chain that drops forwarded packets belongs to the operator: it is
 // reported, and never edited.
 //
-// No call fails because of such a firewall. visit() returns a message for each firewall that isn't
+// visit() never fails because of such a firewall, but returns a message for each firewall that isn't
 // as it should be. Calls block, and work in the namespace of the calling thread. Thread-safe.
 //
 // Such a chain counts as open once any of its rules names one of skep's interfaces. Until then
@@ -22,6 +22,7 @@
 #include <string>
 #include <vector>
 
+#include "input_rules.hpp"
 #include "sdk/net/nftables.hpp"
 
 namespace skep::net_bridge {
@@ -41,6 +42,13 @@ class HostFirewalls {
   // Whether visit() hasn't run for several seconds, so that a firewall may have changed unnoticed.
   // That happens on a node without tasks, which runs no periodic drift check.
   bool unwatched();
+
+  struct Closure {
+    std::string command;  // opens the port in each firewall that closes it
+    bool partly = true;   // each of them admits some clients to every port
+  };
+  // Returns those of the ports that a firewall closes to other machines.
+  std::map<InputPort, Closure> closed_among(const std::vector<InputPort>& ports);
 
  private:
   // Each checks, opens or closes one firewall, as `goal` says, and returns whether that firewall is

@@ -4,7 +4,7 @@
 // just before their default: the policy, or a rule that refuses everything. So a `ufw route deny`
 // still applies, and Docker's containers stay as closed as Docker made them. INPUT is opened in the
 // same way, but only for packets that skep's WireGuard has decrypted, and for the IPv6 clients of
-// published ports.
+// published ports that don't heed the firewall.
 //
 // The rules are written by running the machine's own iptables programs. A rule added through
 // libnftables can make the table unreadable for them, and the legacy tables have no other API.

@@ -107,10 +107,20 @@ void Nftables::run(const std::string& commands) {
 }
 
 std::string Nftables::list(const std::string& object) {
+  return list_with(object, 0);
+}
+
+std::string Nftables::list_json(const std::string& object) {
+  return list_with(object, NFT_CTX_OUTPUT_JSON);
+}
+
+std::string Nftables::list_with(const std::string& object, unsigned output_flags) {
   std::string text;
   context_->call([&](nft_ctx* context) {
+    nft_ctx_output_set_flags(context, output_flags);
     const int result = nft_run_cmd_from_buffer(context, ("list " + object).c_str());
     text = nft_ctx_get_output_buffer(context);
+    nft_ctx_output_set_flags(context, 0);
     drop_cache(context);
     if (result != 0) text.clear();
   });

@@ -18,9 +18,13 @@ class Nftables {
   void run(const std::string& commands);
   // The output of `nft list` for `object`, such as "table ip NAME". Empty if it doesn't exist.
   std::string list(const std::string& object);
+  // The same in JSON. Don't ask for a table: libnftables 1.0 may crash on one that has flags.
+  std::string list_json(const std::string& object);
 
  private:
   class Context;
+  std::string list_with(const std::string& object, unsigned output_flags);
+
   std::unique_ptr<Context> context_;
 };
 

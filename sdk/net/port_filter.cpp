@@ -38,12 +38,14 @@ constexpr uint32_t kIpDestinationAt = 30;
 constexpr uint32_t kFrameBytesMin = 34;
 // These offsets are right only for a packet without IP options.
 constexpr uint32_t kIcmpTypeAt = 34;
+constexpr uint32_t kDestinationPortAt = 36;
 constexpr uint32_t kQuotedDestinationAt = 58;
 constexpr uint32_t kVxlanFlagsAt = 42;
 constexpr uint32_t kTunnelledTypeAt = 62;
 constexpr auto kHasVlanTagAt = static_cast<uint32_t>(SKF_AD_OFF + SKF_AD_VLAN_TAG_PRESENT);
 constexpr auto kClaimedTypeAt = static_cast<uint32_t>(SKF_AD_OFF + SKF_AD_PROTOCOL);
 
+constexpr uint32_t kDnsPort = 53;
 constexpr uint32_t kAllBits = 0xffffffff;
 constexpr uint32_t kGroupBits = 0xe0000000;  // multicast, and 255.255.255.255
 constexpr auto kPassFrame = static_cast<uint32_t>(TC_ACT_UNSPEC);
@@ -231,6 +233,12 @@ FrameFilter filter_from_task(const PortRules& rules) {
                             mac_ends(kDestinationMacAt, rules.gateway_mac)});
     // Drop frames for 01:80:c2:00:00:0x, which reach the node without passing the bridge's filter.
     filter.add(kDropFrame, {FrameTest{kDestinationMacAt, 0x0180c200}});
+  }
+  for (const std::string& address : rules.dns_only) {
+    const FrameTest is_for_it = is_address(kIpDestinationAt, address);
+    filter.add(kDropFrame, {is_for_it, kIsIp, !kIsFirstFragment});
+    filter.add(kDropFrame,
+               {is_for_it, kIsIp, !FrameTest{kDestinationPortAt, kDnsPort, kAllBits, BPF_H}});
   }
   if (rules.forwarded) restrict_forwarded(filter, rules.address);
   if (rules.router) {

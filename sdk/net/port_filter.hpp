@@ -35,6 +35,8 @@ struct PortRules {
   // of packet from the endpoint: VXLAN, non-multicast packets with IP options, and ICMP errors
   // about another endpoint's packet.
   bool forwarded = false;
+  // Addresses to which the endpoint may send nothing but DNS queries. Requires: `forwarded`.
+  std::vector<std::string> dns_only = {};
 };
 
 // The filter for frames that a task sends: passes IPv4 and ARP from its own MAC and address.

@@ -5,6 +5,8 @@ paths have the drivers' filters on their ports, and the published port has a lis
   routed          client -> A -> VXLAN -> B -> container, by plain routes, on nodes with their usual netfilter rules
   routed, bare    the same without any netfilter rule, so without conntrack: less than a node can run with
   published port  client -> a port of A
+  with firewall   the same, but A has a firewall, which decides about the port; its baseline has the firewall too
+  past firewall   that baseline: the port bypasses the firewall
   sandbox         Docker Swarm's shape: DNAT into a namespace on A, there DNAT and SNAT (nftables in place of IPVS)
   direct          a container on A -> the overlay address of the container on B
   direct, hooked  the same with the balancer's programs on both tasks, as in a running cluster
@@ -14,6 +16,7 @@ Figures are medians of shuffled rounds; ratios are taken within each round. Exit
 The first table has the throughput of one TCP connection, each path beside its baseline:
   overlay         an overlay with filters and balancer; its baseline is the same links, made by hand with `ip`
   encrypted       an encrypted overlay; its baseline is plain WireGuard, between the devices of such an overlay
+  firewall        a published port that A's firewall decides about; its baseline bypasses that firewall
 A kernel without WireGuard needs wireguard-go, which is then the bottleneck of both.
 
 Where the kernel has IPVS, both balanced paths are also measured with lb-ipvs. `--guest` runs in such a kernel
@@ -63,13 +66,33 @@ def routed_bare(cluster):
     return way
 
 
-def published_port(cluster):
-    service = {"service": "web", "ports": [{"protocol": "tcp", "published": 8080, "target": 80}],
+def published_port(cluster, heeds_firewall=False):
+    ports = [{"protocol": "tcp", "published": published, "target": target} for published, target in ((8080, 80), (81, 81))]
+    service = {"service": "web", "ports": ports, "heeds_firewall": heeds_firewall,
                "allow": [f"{CLIENT}/32", *(f"10.{number}.0.0/16" for number in range(15))],
                "backends": backends("bridge", cluster.tasks[1:], ())}
     for node in cluster.nodes:
         node.serve_ports([service])
     return cluster.client, cluster.nodes[0].address, 8080
+
+
+def past_firewall(cluster: Cluster, heeds_firewall: bool = False) -> tuple[Namespace, str, int]:
+    cluster.nodes[0].run("""nft 'table inet mine { chain in {
+        type filter hook input priority filter; policy drop
+        iif lo accept; ct state established,related accept; ct state invalid drop
+        tcp dport { 22, 2377 } accept; udp dport { 4789, 4790, 7946 } accept; tcp dport { 81, 8080 } accept
+    }; }'""")
+    return published_port(cluster, heeds_firewall)
+
+
+def with_firewall(cluster: Cluster) -> tuple[Namespace, str, int]:
+    return past_firewall(cluster, heeds_firewall=True)
+
+
+def stream_to_port(heeds_firewall: bool) -> tuple[Namespace, Namespace, str]:
+    cluster = Cluster(2)
+    client, address, _ = past_firewall(cluster, heeds_firewall)
+    return client, cluster.tasks[1], address
 
 
 def sandbox(cluster):
@@ -106,12 +129,15 @@ PATHS = {
     "routed": (routed, "routed", None),
     "routed, bare": (routed_bare, "routed", None),
     "published port": (published_port, "routed", (1.00, 1.00)),
+    "past firewall": (past_firewall, "routed", None),
+    "with firewall": (with_firewall, "past firewall", (1 / 0.8, 1 / 0.9)),
     "sandbox": (sandbox, "routed", None),
     "direct": (direct, "direct", None),
     "direct, hooked": (direct_hooked, "direct", None),
     "virtual IP": (virtual_ip, "direct", (1.08, 1.05)),
 }
-IPVS_PATHS = {"port, IPVS": (published_port, "routed", None), "virtual IP, IPVS": (virtual_ip, "direct", None)}
+IPVS_PATHS = {"port, IPVS": (past_firewall, "routed", None), "firewall, IPVS": (with_firewall, "port, IPVS", None),
+              "virtual IP, IPVS": (virtual_ip, "direct", None)}
 if os.path.exists("/proc/net/ip_vs"):
     PATHS |= IPVS_PATHS
 
@@ -140,7 +166,8 @@ def plain_wireguard():
 
 
 # name: how it is built, how its baseline is, and the lowest ratio. Both return client, server and address.
-STREAMS = {"overlay": (overlay, hand_made_vxlan, 0.95), "encrypted": (encrypted, plain_wireguard, 0.85)}
+STREAMS = {"overlay": (overlay, hand_made_vxlan, 0.95), "encrypted": (encrypted, plain_wireguard, 0.85),
+           "firewall": (lambda: stream_to_port(True), lambda: stream_to_port(False), 0.9)}
 
 
 def compare_streams():

@@ -6,6 +6,7 @@
  *
  * A choice names a task and not an address, since addresses are reused. Once that task is removed,
  * a UDP flow chooses again, and a TCP packet gets no backend, so that it is answered with a reset.
+ * A UDP flow also chooses again when its backend no longer serves the port.
  *
  * A SYN that is repeated without an answer goes to another node: the first one may be dead.
  * SPDX-License-Identifier: (GPL-2.0 OR BSD-2-Clause) */
@@ -62,6 +63,17 @@ static __always_inline struct backend* draw(const struct packet* packet,
   return NULL;
 }
 
+/* The entry with the backend's own target for the request's port, if it has one. */
+static __always_inline const struct backend* own_target(const struct packet* packet,
+                                                        const struct frontend* frontend,
+                                                        const struct backend* backend) {
+  if (!frontend->own_targets) return NULL;
+  const struct backend_key key = {
+      frontend->service,
+      own_target_id(backend->id, packet->tuple.destination_port, packet->protocol)};
+  return bpf_map_lookup_elem(&backends, &key);
+}
+
 /* The backend for a request, or NULL if it is to be refused. `known` is from find_choice(). A new
  * choice records `device`. */
 static __always_inline const struct backend* choose(const struct packet* packet,
@@ -69,6 +81,10 @@ static __always_inline const struct backend* choose(const struct packet* packet,
                                                     struct flow_state* known, __u32 device) {
   const struct flow_key key = key_of(packet, packet->tuple, flow_choice);
   struct backend* previous = known ? backend_of(&known->choice) : NULL;
+  if (previous && packet->protocol == IPPROTO_UDP) {
+    const struct backend* own = own_target(packet, frontend, previous);
+    if (own && !own->port) previous = NULL;
+  }
   struct half_open flow = {};
   struct choice* choice = &flow.state.choice;
   __be32 avoided = 0;
@@ -104,13 +120,8 @@ static __always_inline const struct backend* choose(const struct packet* packet,
 
 static __always_inline __be16 port_of(const struct packet* packet, const struct frontend* frontend,
                                       const struct backend* backend) {
-  if (frontend->own_targets) {
-    const struct backend_key key = {
-        frontend->service,
-        own_target_id(backend->id, packet->tuple.destination_port, packet->protocol)};
-    const struct backend* own = bpf_map_lookup_elem(&backends, &key);
-    if (own) return own->port;
-  }
+  const struct backend* own = own_target(packet, frontend, backend);
+  if (own) return own->port;
   return frontend->target ? frontend->target : packet->tuple.destination_port;
 }
 

@@ -132,8 +132,12 @@ struct frontend {
   __u8 by_port;     /* this entry only marks a virtual IP, whose ports have their own entries */
   __u8 own_targets; /* some backend overrides `target` */
   __be32 address;   /* the only address at which a published port answers; 0: all */
-  __u32 limited;    /* only clients in the ranges of `service` may use it */
+  __u16 limited;    /* only clients in the ranges of `service` may use it */
+  __u16 heeds_firewall;
 };
+
+/* The priority of a packet on its way through the node's firewall (sdk/net/firewall_tags.hpp). */
+enum { firewall_tag = 0x736b6665 };
 
 /* The `targets` map lists the local container ports behind published ports. Its value is the task's
  * range_key::owner, under which the trie has the subnets of the task's overlays. If a port is
@@ -172,7 +176,7 @@ struct slot_page {
 struct backend {
   __be32 address;
   __be32 node; /* 0: this node, or not known */
-  __be16 port; /* only in an entry under own_target_id() */
+  __be16 port; /* only in an entry under own_target_id(); 0: it doesn't serve that port */
   __u8 mac[6];
   __u64 id;          /* as in its key */
   __s64 connections; /* counted by the programs; too high when flows were evicted */

@@ -19,6 +19,9 @@
  * device by which it came, and a reply needs the flow of its request. That flow, not the client's
  * address, says where the reply goes (docs/internals/decisions/0060).
  *
+ * The first packet of an outside client's flow makes a detour through the node's firewall, from
+ * skep_uplink to skep_loopback (sdk/net/firewall_tags.hpp).
+ *
  * A request that gets no backend goes on to the node's own stack, which refuses it.
  * SPDX-License-Identifier: (GPL-2.0 OR BSD-2-Clause) */
 #include <linux/if_packet.h>
@@ -291,6 +294,15 @@ static __always_inline bool is_allowed(const struct settings* node, const struct
   return in_ranges(&ranges, frontend->service, client);
 }
 
+/* Whether the node's firewall has yet to see this request. Each SYN counts, or a client could make
+ * new connections with the ports of an old one. */
+static __always_inline bool needs_firewall(const struct settings* node, const struct packet* packet,
+                                           __u32 device, const struct flow_state* known) {
+  if (known && !is_syn(packet)) return false;
+  return !packet->passed_from && !packet->from_container && !is_local_device(node, device) &&
+         packet->form != form_error;
+}
+
 /* find_target() returns `found` if it has chosen a backend for a request to a published port. Any
  * other result is the verdict on the packet: `pass` or `drop`. */
 enum { found = TC_ACT_REDIRECT };
@@ -303,7 +315,7 @@ SKEP_VERIFIED_ONCE int find_target(struct __sk_buff* skb, const struct settings*
   const struct frontend* frontend = bpf_map_lookup_elem(&frontends, &key);
   if (!frontend) return pass;
   if (frontend->address && frontend->address != packet->tuple.destination) return pass;
-  const __u32 device = skb->ifindex;
+  const __u32 device = packet->passed_from ? packet->passed_from : skb->ifindex;
   /* Only the node itself may connect to its loopback addresses. */
   if (device != loopback_index && is_loopback(packet->tuple.destination)) return pass;
   struct flow_state* known = find_choice(packet);
@@ -321,13 +333,17 @@ SKEP_VERIFIED_ONCE int find_target(struct __sk_buff* skb, const struct settings*
     if (is_syn_ack(packet)) return pass;
   }
   if (!is_allowed(node, packet, frontend)) return drop;
-  if (!known || known->choice.device != device) {
-    if (!is_local_device(node, device) && is_forged(node, packet)) return drop;
-    if (known && packet->form == form_plain) {
-      /* An outside attacker could otherwise divert a container's replies to the uplink. */
-      if (!packet->from_container && is_bridge(node, known->choice.device)) return drop;
-      known->choice.device = device;
-    }
+  const bool moved = known && known->choice.device != device;
+  if ((!known || moved) && !is_local_device(node, device) && is_forged(node, packet)) return drop;
+  if (frontend->heeds_firewall && needs_firewall(node, packet, device, known)) {
+    /* Without a backend, the packet stays untagged, and the stack refuses it. */
+    if (frontend->slots || (known && backend_of(&known->choice))) skb->priority = firewall_tag;
+    return pass;
+  }
+  if (moved && packet->form == form_plain) {
+    /* An outside attacker could otherwise divert a container's replies to the uplink. */
+    if (!packet->from_container && is_bridge(node, known->choice.device)) return drop;
+    known->choice.device = device;
   }
   const struct backend* backend = choose(packet, frontend, known, device);
   if (!backend) return pass;
@@ -435,10 +451,17 @@ SEC("tc") int skep_bridge(struct __sk_buff* skb) {
   return to_node(skb, node, &packet, &asked);
 }
 
-/* Egress of loopback: packets that the node's processes send to any of its addresses. */
+/* Egress of loopback: packets that the node's processes send to any of its addresses, and outside
+ * clients' requests that have passed the firewall. */
 SEC("tc") int skep_loopback(struct __sk_buff* skb) {
   const struct settings* node = scope_settings();
   if (!node) return pass;
   struct packet packet = {.scope = node->scope, .ip_at = ETH_HLEN};
-  return parse(skb, &packet) ? from_local_client(skb, node, &packet) : pass;
+  if (!parse(skb, &packet)) return pass;
+  if (skb->priority != firewall_tag) return from_local_client(skb, node, &packet);
+  skb->priority = 0;
+  packet.passed_from = skb->ingress_ifindex;
+  struct target target = {};
+  if (!packet.passed_from || find_target(skb, node, &packet, &target) != found) return drop;
+  return forward(skb, node, &packet, &target);
 }

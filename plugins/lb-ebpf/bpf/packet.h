@@ -67,6 +67,8 @@ struct packet {
   __u32 ip_at; /* the IP header's offset; 0 on devices without a link header */
   __u32 sequence;
   __be32 acknowledged;
+  __u32
+      passed_from; /* a request that has passed the node's firewall: the device by which it came */
   __u8 protocol;
   __u8 form;
   __u8 flags; /* of TCP */

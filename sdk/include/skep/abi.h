@@ -54,7 +54,7 @@ extern "C" {
 #endif
 
 #define SKEP_ABI_MAJOR 1
-#define SKEP_ABI_MINOR 0
+#define SKEP_ABI_MINOR 1
 
 /* The lowest host minor version that the driver requires. Define it before including this
  * header, and only if the driver can't work without a field that a later minor appended. */

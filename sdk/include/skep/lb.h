@@ -67,7 +67,8 @@ extern "C" {
  *   common_tunnel?   bool                  Exchanges the requests of published ports with other nodes
  *                                          in the format of docs/drivers/tunnel.md. Otherwise its
  *                                          backends in "ingress" are only those of nodes whose
- *                                          balancers lack this capability too. */
+ *                                          balancers lack this capability too.
+ *   firewall?        bool                  apply honours a service's heeds_firewall. Since 1.1. */
 
 /* A port of a service.
  * Object LbPort:
@@ -83,7 +84,8 @@ extern "C" {
  * Object LbTarget:
  *   protocol   tcp|udp       The transport protocol.
  *   published  port
- *   target     int 0..65535  Where the backend listens. With 0 it is draining for that port. */
+ *   target     int 0..65535  Where the backend listens. With 0 it is draining for that port, but its
+ *                            UDP flows may choose again. */
 
 /* A task that serves connections. Its flows survive a change that leaves its target as it was.
  * Object LbBackend:
@@ -110,7 +112,11 @@ extern "C" {
  *                               a client contacts drops all other packets, also those of flows from
  *                               before the list changed. A process of that node counts with its
  *                               source address, and a container of it as the ingress tunnel's
- *                               address. Default: every client. */
+ *                               address. Default: every client.
+ *   heeds_firewall?  bool       In "ingress": a flow from another machine begins only if its first
+ *                               packet has passed netfilter's input hook, with the addresses, ports
+ *                               and interface that it came with. Every driver gets this field; one
+ *                               without the capability firewall ignores it. Since 1.1. */
 
 /* A service that apply could not put in force.
  * Object LbFailedService:

@@ -112,6 +112,18 @@ extern "C" {
  *                               size that is known to pass.
  *   note?  text 0..4096 = null  That node's last note. */
 
+/* A port of the node.
+ * Object NodePort:
+ *   protocol  tcp|udp  The transport protocol.
+ *   port      port */
+
+/* A port that the node's firewall closes.
+ * Object ClosedPort:
+ *   protocol  tcp|udp   The transport protocol.
+ *   port      port
+ *   command   text 1..  Opens the port, if root runs it in a shell on the node.
+ *   partly?   bool      Rules that don't name the port admit some addresses or interfaces. */
+
 typedef struct skep_network_1 {
   uint32_t struct_size;
   uint32_t reserved;
@@ -210,6 +222,8 @@ typedef struct skep_network_1 {
    *                                  send from, and receive for, any address within its network.
    *   peers_only?     bool           On an internal local network: it sends to that network's
    *                                  endpoints only, and not to the node.
+   *   no_metadata?    bool           On a local network: of a cloud's metadata service, it reaches
+   *                                  only DNS. Since 1.1; an earlier driver ignores it.
    * Reply:
    *   interface       ifname         Its name in the namespace.
    * Errors:
@@ -331,6 +345,17 @@ typedef struct skep_network_1 {
    *   NOTFOUND  the request has no tunnel, and there is no such probe namespace
    * [changes network] [10 s] [optional] */
   skep_call reach;
+
+  /* Tells which ports the node's own firewall closes to other machines. The host asks the driver of
+   * the node's bridge. A port about which the driver is unsure counts as open. Since 1.1.
+   *
+   * Request:
+   *   network  id                     The node's bridge.
+   *   ports    [NodePort] 0..1024
+   * Reply:
+   *   closed   [ClosedPort]           Those of the ports that are closed.
+   * [reads network] [10 s] [optional] */
+  skep_call firewall_check;
 } skep_network_1;
 
 #ifdef __cplusplus

@@ -60,6 +60,6 @@ TEST_CASE("the daemon rejects a driver that needs the next host and says why") {
   REQUIRE_FALSE(opened);
   CHECK_THAT(opened.error().message,
              Catch::Contains("host_too_old: ") &&
-                 Catch::Contains("needs plugin ABI 1.1, this host has 1.0; update skep"));
+                 Catch::Contains("needs plugin ABI 1.2, this host has 1.1; update skep"));
   CHECK_FALSE(std::filesystem::exists(marker));
 }

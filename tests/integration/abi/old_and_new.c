@@ -43,7 +43,7 @@ ANSWER(list, "{\"volumes\":[]}")
 ANSWER(publish, "{\"path\":\"/srv/data\"}")
 ANSWER(usage, "{\"used_bytes\":0}")
 ANSWER(mounts, "{\"mounts\":[]}")
-#if SKEP_ABI_MINOR >= 1
+#if SKEP_ABI_MINOR >= 2
 ANSWER(added_to_base, "{\"added\":\"base\"}")
 ANSWER(added_to_volume, "{\"added\":\"volume\"}")
 #endif
@@ -53,7 +53,7 @@ static skep_status capabilities(void* me, skep_op* op, skep_str request) {
   char reply[128];
   long long number = -1;
   (void)request;
-#if SKEP_ABI_MINOR >= 1
+#if SKEP_ABI_MINOR >= 2
   if (SKEP_HAS(self->host, skep_host, added)) number = self->host->added(self->host);
 #endif
   snprintf(reply, sizeof reply, "{\"scope\":\"local\",\"host_minor\":%u,\"host_added\":%lld}",
@@ -70,7 +70,7 @@ static const void* get_interface(void* me, const char* id) {
     .restore = nothing,
     .restore_done = nothing,
     .shutdown = nothing,
-#if SKEP_ABI_MINOR >= 1
+#if SKEP_ABI_MINOR >= 2
     .added = added_to_base,
 #endif
   };
@@ -84,7 +84,7 @@ static const void* get_interface(void* me, const char* id) {
     .unpublish = nothing,
     .usage = usage,
     .mounts = mounts,
-#if SKEP_ABI_MINOR >= 1
+#if SKEP_ABI_MINOR >= 2
     .added = added_to_volume,
 #endif
   };

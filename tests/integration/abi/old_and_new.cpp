@@ -33,7 +33,7 @@ class OldAndNew : public skep::sdk::Driver {
   json publish(const json&) { return {{"path", "/srv/data"}}; }
   json usage(const json&) { return {{"used_bytes", 0}}; }
   json mounts(const json&) { return {{"mounts", json::array()}}; }
-#if SKEP_ABI_MINOR >= 1
+#if SKEP_ABI_MINOR >= 2
   json added_to_base(const json&) {
     return {{"added", "base"}};
   }
@@ -44,7 +44,7 @@ class OldAndNew : public skep::sdk::Driver {
 
   json capabilities(const json&) {
     int64_t number = -1;
-#if SKEP_ABI_MINOR >= 1
+#if SKEP_ABI_MINOR >= 2
     if (SKEP_HAS(host(), skep_host, added)) number = host()->added(host());
 #endif
     return {{"scope", "local"}, {"host_minor", host()->abi_minor}, {"host_added", number}};
@@ -60,7 +60,7 @@ class OldAndNew : public skep::sdk::Driver {
       .restore = op<&Me::nothing>,
       .restore_done = op<&Me::nothing>,
       .shutdown = op<&Me::nothing>,
-#if SKEP_ABI_MINOR >= 1
+#if SKEP_ABI_MINOR >= 2
       .added = op<&Me::added_to_base>,
 #endif
     };
@@ -74,7 +74,7 @@ class OldAndNew : public skep::sdk::Driver {
       .unpublish = op<&Me::nothing>,
       .usage = op<&Me::usage>,
       .mounts = op<&Me::mounts>,
-#if SKEP_ABI_MINOR >= 1
+#if SKEP_ABI_MINOR >= 2
       .added = op<&Me::added_to_volume>,
 #endif
     };

@@ -41,7 +41,7 @@ using skep::test::fake_plugin;
 using skep::test::HelperDriver;
 using skep::test::Recorder;
 
-constexpr bool kHostIsNew = SKEP_TEST_HOST_MINOR == 1;
+constexpr bool kHostIsNew = SKEP_TEST_HOST_MINOR == 2;
 
 // A driver in this process or in a helper process.
 class Loaded {
@@ -229,7 +229,7 @@ TEST_CASE("an older host rejects a driver that needs the next host without runni
   REQUIRE_FALSE(loaded);
   CHECK(loaded.error().kind == ErrorKind::precondition);
   CHECK(loaded.error().message == "host_too_old: " + fake_plugin(plugin) +
-                                      " needs plugin ABI 1.1, this host has 1.0; update skep");
+                                      " needs plugin ABI 1.2, this host has 1.1; update skep");
   CHECK_FALSE(marker.is_there());
 }
 
@@ -244,7 +244,7 @@ TEST_CASE("the helper also rejects the driver if the host missed the note") {
     CHECK(marker.is_there());
     return;
   }
-  const PluginIdentity identity = {1, 1, 1, "old-and-new", "1.0", {"skep.volume/1"}};
+  const PluginIdentity identity = {1, 2, 2, "old-and-new", "1.0", {"skep.volume/1"}};
   HelperDriver driver(plugin, identity);
   CHECK(driver.how_lost() == "exited with code 0");
   REQUIRE(driver.refusal);

@@ -164,9 +164,10 @@ class Node(Namespace):
                       addresses=["172.30.0.1/16"])
         self.balancer.replace("apply", services, scope="ingress")
 
-    def publish(self, tasks, draining=(), port=8080):
+    def publish(self, tasks, draining=(), port=8080, heeds_firewall=True):
         ports = [{"protocol": protocol, "published": port, "target": 80} for protocol in ("tcp", "udp")]
-        self.serve_ports([{"service": "web", "ports": ports, "backends": backends("bridge", tasks, draining)}])
+        self.serve_ports([{"service": "web", "ports": ports, "backends": backends("bridge", tasks, draining),
+                           "heeds_firewall": heeds_firewall}])
 
     def serve_vip(self, tasks, draining=()):
         self.balancer("ingress_tunnel_set", scope="overlay", ingress_tunnel=self.vxlan("ingress_tunnel", network="overlay"))

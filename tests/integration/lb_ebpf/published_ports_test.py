@@ -47,6 +47,40 @@ class PublishedPorts(Balancing, unittest.TestCase):
     def connect(self, kind):
         return self.client.connect(self.node.address, 8080, kind)
 
+    def set_firewall(self, rule):
+        """A firewall like ufw's, on the first node. It refuses what neither the tunnels nor `rule` need."""
+        self.node.run(f"""nft 'add table inet mine; flush table inet mine; table inet mine {{
+            chain in {{
+                type filter hook input priority filter + 10; policy drop
+                ct state established,related accept; ct state invalid drop; iif lo accept; udp dport {{ 4789, 4790 }} accept
+                {rule}
+                reject with icmp port-unreachable
+            }}
+            chain out {{
+                type filter hook output priority filter; policy drop
+                ct state established,related accept; oif lo accept; udp dport {{ 4789, 4790 }} accept
+            }}
+        }}'""")
+
+    def test_the_nodes_firewall_decides_about_new_flows(self):
+        self.addCleanup(self.node.run, "nft delete table inet mine")
+        self.node.run("sysctl -qw net.ipv4.icmp_ratelimit=0")
+        for task, kind in itertools.product((self.near, self.far), (TCP, UDP)):
+            with self.subTest(backend=task.node.address, kind=kind):
+                self.balance([task])
+                self.set_firewall(f"iifname eth0 ip saddr {CLIENT} ip daddr {self.node.address} ct state new th dport 8080 counter accept")
+                flow = self.connect(kind)
+                self.assertTrue(echoes(flow, 5000))  # a first datagram in fragments
+                self.assertEqual(who(flow), (task.name, CLIENT))
+                self.assertIn("packets 1 ", self.node.run("nft list chain inet mine in"))
+                self.set_firewall("ip saddr 192.168.50.8 th dport 8080 accept")
+                self.assertRaises(ConnectionRefusedError, lambda: who(self.connect(kind)))
+                self.assertEqual(who(flow)[0], task.name)
+                self.assertEqual(who(self.client.connect(self.nodes[1].address, 8080, kind))[0], task.name)
+                self.assertEqual(who(self.near.connect(self.node.address, 8080, kind))[0], task.name)
+                self.node.publish([task], heeds_firewall=False)
+                self.assertEqual(who(self.connect(kind))[0], task.name)
+
     def test_old_backends_keep_their_target_and_their_connections_while_the_port_gets_another(self):
         # Both are new, because a client's port may be that of an earlier test's UDP flow, which keeps its backend.
         old, new = Task(self.nodes[1]), Task(self.nodes[2])
@@ -65,8 +99,10 @@ class PublishedPorts(Balancing, unittest.TestCase):
             return {who(self.connect(kind))[0] for _ in range(40)}
 
         apply(80, {old: ()})
-        established = self.connect(TCP)
+        established, datagrams = self.connect(TCP), self.connect(UDP)
+        self.assertEqual(who(datagrams)[0], old.name)
         apply(81, {old: (80, 0), new: ()})
+        self.assertEqual(who(datagrams)[0], new.name)
         self.assertEqual(answering(TCP), {old.name, new.name})
         self.assertEqual(answering(UDP), {new.name})
         self.assertEqual(who(established)[0], old.name)

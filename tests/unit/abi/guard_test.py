@@ -24,8 +24,7 @@ sys.dont_write_bytecode = True
 sys.path.insert(0, ABI)
 import check
 
-NEXT_MINOR = ("abi.h", "#define SKEP_ABI_MINOR 0", "#define SKEP_ABI_MINOR 1")
-THIS_MINOR = ("abi.h", "#define SKEP_ABI_MINOR 1", "#define SKEP_ABI_MINOR 0")
+RELEASED_MINOR = ("abi.h", "#define SKEP_ABI_MINOR 1", "#define SKEP_ABI_MINOR 0")
 LAST_OF_VOLUME = "  skep_call revert;\n"
 NONE, ALL = set(), {"lock", "coverage"}
 LAYOUT = {"lock"}
@@ -89,15 +88,15 @@ CHANGES = [
     ("raise the major", [("abi.h", "#define SKEP_ABI_MAJOR 1", "#define SKEP_ABI_MAJOR 2")], LAYOUT),
     ("remove a constant", [("abi.h", "#define SKEP_LOG_WARNING 2\n", "")], LAYOUT),
     ("a new constant that nobody locked",
-     [("abi.h", "#define SKEP_PENDING 1", "#define SKEP_E_LATER (-14)\n#define SKEP_PENDING 1"), THIS_MINOR],
+     [("abi.h", "#define SKEP_PENDING 1", "#define SKEP_E_LATER (-14)\n#define SKEP_PENDING 1"), RELEASED_MINOR],
      {"coverage"}),
     ("a new struct that nobody locked",
      [("volume.h", "typedef struct skep_volume_1 {",
        "typedef struct skep_later {\n  uint32_t struct_size;\n} skep_later;\ntypedef struct skep_volume_1 {"),
-      THIS_MINOR],
+      RELEASED_MINOR],
      {"coverage"}),
     ("append without a new minor",
-     [("volume.h", LAST_OF_VOLUME, LAST_OF_VOLUME + "  skep_call later;\n"), THIS_MINOR],
+     [("volume.h", LAST_OF_VOLUME, LAST_OF_VOLUME + "  skep_call later;\n"), RELEASED_MINOR],
      {"coverage"}),
 ]
 
@@ -165,7 +164,7 @@ def changed_sdk(edits):
 
 
 def opinions_about(edits):
-    with changed_sdk([NEXT_MINOR, *edits]) as sdk:
+    with changed_sdk(edits) as sdk:
         return opinions(sdk / "include")
 
 
@@ -198,15 +197,15 @@ class Headers(unittest.TestCase):
 class Api(unittest.TestCase):
     def test_each_incompatible_change_is_refused(self):
         for *edit, reason in API_BREAKS:
-            with self.subTest(edit), changed_sdk([NEXT_MINOR, edit]) as sdk:
+            with self.subTest(edit), changed_sdk([edit]) as sdk:
                 with self.assertRaises(check.Refused) as refused:
                     check.check_api(sdk)
                 self.assertIn(reason, str(refused.exception))
 
     def test_additions_are_accepted_in_a_new_minor_version_only(self):
-        with changed_sdk([NEXT_MINOR, *API_ADDITIONS]) as sdk:
+        with changed_sdk(API_ADDITIONS) as sdk:
             self.assertIn("must lock", check.check_api(sdk))
-        with changed_sdk(API_ADDITIONS) as sdk, self.assertRaisesRegex(check.Refused, "raise SKEP_ABI_MINOR"):
+        with changed_sdk([RELEASED_MINOR, *API_ADDITIONS]) as sdk, self.assertRaisesRegex(check.Refused, "raise SKEP_ABI_MINOR"):
             check.check_api(sdk)
 
 

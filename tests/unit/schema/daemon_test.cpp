@@ -272,7 +272,7 @@ TEST_CASE("the daemon's network requests match the schemas") {
   skep::drivers::JoinEndpoint join{.network = "n1", .endpoint = "e1", .netns = "/run/skep/netns/t"};
   driver.ok(network.join(join));
   join.default_route = false;
-  join.isolated = join.router = join.peers_only = true;
+  join.isolated = join.router = join.peers_only = join.no_metadata = true;
   driver.ok(network.join(join));
   driver.ok(network.nodes_apply({0, 1, {{"node1", "192.0.2.1", {4789}, 0, "0a", "241.0.0.1"}}}));
   driver.ok(network.key("node1-0"));
@@ -282,6 +282,7 @@ TEST_CASE("the daemon's network requests match the schemas") {
       network.peers_apply("n1", {1, 2, {{"e2", "10.1.0.3", endpoint.mac, "192.0.2.2"}}, {"e3"}}));
   driver.ok(network.vips_apply("n1", {0, 1, {{"s1", "10.1.0.4"}}}));
   driver.ok(network.ingress_tunnel("n1"));
+  driver.ok(network.firewall_check("n1", {{"tcp", 80}}));
   driver.ok(network.leave("n1", "e1", "/run/skep/netns/t"));
   driver.ok(network.leave("n1", "e1", ""));
   driver.ok(network.check("n1", "e1"));

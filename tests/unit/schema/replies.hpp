@@ -78,6 +78,8 @@ inline constexpr Canned kCanned[] = {
     {"skep.network/1", "ingress_tunnel",
      R"({"kind":"vxlan-external","device":"f0","address":"192.0.2.1","mtu":1450})"},
     {"skep.network/1", "key", R"({"public_key":"0a"})"},
+    {"skep.network/1", "firewall_check",
+     R"({"closed":[{"protocol":"tcp","port":80,"command":"ufw allow 80/tcp"}]})"},
     {"skep.network/1", "reach", R"({"answers":[{"node":"node2","mtu":1350,"note":""}]})"},
     {"skep.lb/1", "apply", R"({"generation":1})"},
     {"skep.lb/1", "cut", R"({"cut":0})"},

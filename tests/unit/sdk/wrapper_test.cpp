@@ -281,7 +281,7 @@ TEST_CASE("an operation dropped during a handled exception still completes") {
 TEST_CASE("one declaration gives a matching note and descriptor") {
   constexpr skep_note kNote = detail::note_of("my-id", "1.2.3", Rich::plugin_interfaces);
   CHECK(std::string(kNote.desc) ==
-        "abi=1.0;host=0;id=my-id;ver=1.2.3;ifs=skep.base/1 skep.volume/1");
+        "abi=1.1;host=0;id=my-id;ver=1.2.3;ifs=skep.base/1 skep.volume/1");
   CHECK(kNote.type == SKEP_NOTE_TYPE);
   CHECK(std::string(kNote.name) == "skep");
   constexpr skep_plugin kPlugin = detail::plugin_of<Rich>("my-id", "1.2.3", {.vendor = "me"});

@@ -31,7 +31,7 @@ block()
 endblock()
 fake_driver(fake-old-abi identity.c FAKE_MUST_NOT_LOAD FAKE_ABI="9.0" FAKE_HOST="0" FAKE_ID="fake")
 fake_driver(fake-new-host identity.c FAKE_MUST_NOT_LOAD FAKE_ABI="1.7" FAKE_HOST="7" FAKE_ID="fake")
-fake_driver(fake-differs identity.c FAKE_ABI="1.0" FAKE_HOST="0" FAKE_ID="other")
+fake_driver(fake-differs identity.c FAKE_ABI="1.1" FAKE_HOST="0" FAKE_ID="other")
 fake_driver(fake-no-note identity.c FAKE_MUST_NOT_LOAD)
 # Without the version script.
 add_library(fake-exports-much MODULE exports_much.c)
@@ -45,7 +45,7 @@ target_link_libraries(fake-undefined PRIVATE skep::sdk)
 # The linker must accept the undefined symbol, so that dlopen fails on it.
 target_link_options(fake-undefined PRIVATE -Wl,-z,lazy -Wl,--unresolved-symbols=ignore-all)
 target_compile_definitions(fake-undefined PRIVATE FAKE_UNDEFINED
-  FAKE_ABI="1.0" FAKE_HOST="0" FAKE_ID="fake")
+  FAKE_ABI="1.1" FAKE_HOST="0" FAKE_ID="fake")
 fake_driver(fake-keeper keeper.c)
 fake_driver(fake-lb keeper.c KEEPER_ID="fake-lb" KEEPER_INTERFACES="skep.base/1 skep.lb/1")
 fake_driver(fake-slow-runtime keeper.c KEEPER_ID="fake-slow-runtime"
