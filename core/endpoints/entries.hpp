@@ -56,6 +56,7 @@ struct ServiceEntry {
   model::Ipv4 virtual_ip;                         // none: names resolve to its tasks
   std::vector<model::PortConfig> ports;           // in `ingress` only
   std::vector<std::string> allowed_clients = {};  // of those ports, as CIDRs; empty: everybody
+  bool heeds_firewall = false;                    // as in its spec; in `ingress` only
   bool operator==(const ServiceEntry&) const = default;
 };
 

@@ -413,6 +413,9 @@ Index::Entries Index::entries_of(const model::Service& service) const {
       (tally != tallies_.end() && !tally->second.with_own_ports.empty())) {
     entry_in(ingress_).ports = service.ports;
     entry_in(ingress_).allowed_clients = model::stored_allowed_clients(spec->labels);
+    // Old tasks may still serve the ports that an update has removed, and those mustn't open.
+    entry_in(ingress_).heeds_firewall =
+        spec->heeds_firewall || (service.ports.empty() && spec->task.confined);
   }
   return entries;
 }

@@ -40,6 +40,12 @@ std::vector<std::string> stored_allowed_clients(const Labels& labels);
 // Whether `allowed`, a result of allowed_clients(), admits the client. An empty list admits all.
 bool is_allowed(const std::vector<std::string>& allowed, Ipv4 client);
 
+// Whether a port is meant for the node's own programs, and so is of use although the firewall closes
+// it: `allowed` lists localhost, or the port's only `address` is on loopback.
+inline bool is_for_own_node(const std::vector<std::string>& allowed, Ipv4 address) {
+  return address.bits >> 24 == 127 || (!allowed.empty() && is_allowed(allowed, {0x7f000001}));
+}
+
 // 127.0.0.6: the source address of the relay that forwards IPv6 clients to a published IPv4 port.
 inline constexpr Ipv4 kRelaySource{0x7f000006};
 

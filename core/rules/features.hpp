@@ -60,6 +60,8 @@ struct FeatureLabel {
   // Whether the service's volumes need snapshots. Its new plain volumes, and those of its placement
   // group, then get kSnapshotVolumeDriver. Its replicas wait for their data, as with skep.volumes=pin.
   bool needs_snapshots = false;
+  // The TCP port of the nodes through which the service's clients come. Some firewall must admit them.
+  uint16_t entry_port = 0;
 };
 
 // A write that only its feature understands. Any manager forwards it to the leader.

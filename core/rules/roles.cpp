@@ -14,6 +14,7 @@
 #include "core/rules/features.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/log_drivers.hpp"
+#include "core/rules/metadata.hpp"
 #include "core/rules/network_attachments.hpp"
 #include "core/rules/networks.hpp"
 #include "core/rules/redaction.hpp"
@@ -130,6 +131,7 @@ std::string_view host_access(const ContainerSpec& container) {
   if (container.privileged) return "the privileged mode";
   if (container.host_pid) return "the host's PID namespace";
   if (container.router) return "the label skep.router";
+  if (asks_for_metadata(container)) return "a cloud's metadata service";
   if (!container.devices.empty()) return "a device";
   if (!container.capability_add.empty()) return "an added capability";
   if (container.oom_score_adj < 0) return "a negative OomScoreAdj";

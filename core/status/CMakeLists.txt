@@ -1,1 +1,1 @@
-skep_library(skep_status SOURCES services.cpp status.cpp LINK skep_identity skep_update skep_orchestrator skep_store skep_model)
+skep_library(skep_status SOURCES firewalls.cpp services.cpp status.cpp LINK skep_identity skep_update skep_orchestrator skep_store skep_model)

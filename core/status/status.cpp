@@ -12,6 +12,7 @@
 #include "core/model/limits.hpp"
 #include "core/rules/features.hpp"
 #include "core/scheduler/groups.hpp"
+#include "core/status/firewalls.hpp"
 #include "core/status/services.hpp"
 
 namespace skep::status {
@@ -73,6 +74,8 @@ class Assessment {
                               {Check::certificates, certificates()},
                               {Check::disks, disks()},
                               {Check::networks, networks()}});
+    if (std::string said = assess_firewalls(view_, facts_, report_.problems); !said.empty())
+      report_.summaries[Check::firewall] = std::move(said);
     lost_images();
     features();
     if (!asks_only_managers(view_)) return;
@@ -356,8 +359,8 @@ class Assessment {
 }  // namespace
 
 std::string_view check_name(Check check) {
-  constexpr std::string_view kNames[] = {"quorum",  "nodes",        "services", "updates",
-                                         "volumes", "certificates", "disks",    "networks"};
+  constexpr std::string_view kNames[] = {"quorum",       "nodes", "services", "updates", "volumes",
+                                         "certificates", "disks", "networks", "firewall"};
   static_assert(std::size(kNames) == static_cast<size_t>(Check::first_feature));
   const auto index = static_cast<size_t>(check);
   return index < std::size(kNames) ? kNames[index]

@@ -31,6 +31,7 @@ enum class Check : uint8_t {
   certificates,
   disks,
   networks,
+  firewall,
   first_feature,  // model::feature_rules() have this and the following numbers
 };
 // The check's name in `skep status`, such as "quorum".
@@ -62,6 +63,14 @@ struct Problem {
 // The topic of a service whose tasks don't run or don't answer, and that of a node that is down.
 inline constexpr std::string_view kTasksTopic = "tasks", kDownTopic = "down";
 
+// A port that a node's firewall closes to other machines.
+struct ClosedPort {
+  std::string port{};     // "80/tcp"
+  std::string command{};  // opens it
+  bool partly = false;    // the firewall admits some clients to every port
+  bool bypassed = false;  // it is open all the same, because an earlier skep published it
+};
+
 // What a node says of itself when it is asked. None of it is in the store.
 struct NodeHealth {
   std::string error{};          // why it gave no answer; the rest is then unset
@@ -72,6 +81,8 @@ struct NodeHealth {
   std::string driver_error{};   // the error of a driver that the node needs
   std::string bundled{};        // the archive's programs that it uses: "runc 1.1.5, tini 0.19.0"
   std::string port_error{};     // why it can't listen on the port for users or for metrics
+  std::vector<ClosedPort> closed_ports{};  // of those that it publishes, or that it was asked about
+  bool ignores_firewall = false;           // its balancer lacks that capability
 };
 
 // Whether the cluster has too many nodes to ask them all for their health.

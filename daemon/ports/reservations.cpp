@@ -368,6 +368,8 @@ class SocketTable {
     for (auto& [address, socket] : state.sockets) {
       std::string text = "hold " + std::to_string(socket.inode);
       if (address.is_v6()) {
+        const Status set = set_passes_firewall(socket.descriptor, !state.wanted->heeds_firewall);
+        if (!set) problems_.push_back(set.error().message);
         // IPv6 clients are relayed to the same port over IPv4. Pick an address that we have
         // reserved, rather than always 127.0.0.1: another process may listen there for local
         // clients only, and the relay would expose it.

@@ -33,6 +33,7 @@ struct Wanted {
   // If not 0, IPv6 clients go to this port, with the PROXY protocol (model::PortConfig::relay_for).
   uint16_t relay_port = 0;
   std::string relay_key = {};
+  bool heeds_firewall = false;  // if not, IPv6 clients pass the default policy of ip6tables
   bool operator==(const Wanted&) const = default;
 };
 using WantedPorts = std::map<model::Port, Wanted>;

@@ -86,10 +86,7 @@ bool reserve_ipv4(const Descriptor& socket, bool tcp, const SocketAddress& at) {
 }
 
 bool reserve_ipv6(const Descriptor& socket, bool tcp, const SocketAddress& at) {
-  // The net-bridge driver's ip6tables accept rule recognizes this socket by IP_TRANSPARENT and
-  // SO_MARK (decision 0063).
   if (!set_option(socket, IPPROTO_IPV6, IPV6_V6ONLY, 1) ||
-      !set_option(socket, IPPROTO_IP, IP_TRANSPARENT, 1) ||
       !set_option(socket, SOL_SOCKET, SO_MARK, kReservedMark)) {
     return false;
   }
@@ -157,6 +154,12 @@ Result<Descriptor> reserving_socket(model::Port port, const Address& address) {
                                                 : ErrorKind::internal;
   return fail(kind, "can't reserve port " + model::port_text(port) + " on " + address.to_string() +
                         ": " + std::strerror(code));
+}
+
+// The rule recognizes the socket by IP_TRANSPARENT and SO_MARK (decision 0063).
+Status set_passes_firewall(const Descriptor& socket, bool passes) {
+  if (set_option(socket, IPPROTO_IP, IP_TRANSPARENT, passes)) return {};
+  return fail_errno("can't set IP_TRANSPARENT on a published port");
 }
 
 std::optional<Binding> binding_of(const Descriptor& socket) {

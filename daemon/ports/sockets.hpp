@@ -40,6 +40,9 @@ Result<std::set<Address>> interface_addresses();
 // process uses the port, so check listeners_on() first. Needs CAP_NET_ADMIN. Errors: conflict
 // (another socket is in the way), unimplemented (the kernel has no IPv6), internal.
 Result<Descriptor> reserving_socket(model::Port port, const Address& address);
+// Sets whether net-bridge's rule in ip6tables admits the clients of a reserving IPv6 socket. At first
+// it doesn't. Errors: internal.
+Status set_passes_firewall(const Descriptor& socket, bool passes);
 // Returns the port and address that `socket` reserves. Returns nullopt if it isn't an IP socket, or
 // if it no longer listens because someone has run `ss --kill` on it.
 std::optional<Binding> binding_of(const Descriptor& socket);

@@ -41,6 +41,7 @@ void add_entry(const endpoints::ServiceEntry& service, rpc::TopicPage& page) {
   out->set_stack(service.stack);
   out->set_virtual_ip(service.virtual_ip.bits);
   codec::encode(service.allowed_clients, out->mutable_allowed_clients());
+  out->set_heeds_firewall(service.heeds_firewall);
   for (const model::PortConfig& port : service.ports) codec::encode(port, out->add_ports());
 }
 
@@ -85,6 +86,7 @@ Result<endpoints::ServiceEntry> read_entry(const rpc::ServiceEntry& from) {
   endpoints::ServiceEntry service{
       id, codec::decode_texts(from.names()), from.stack(), {from.virtual_ip()}};
   service.allowed_clients = codec::decode_texts(from.allowed_clients());
+  service.heeds_firewall = from.heeds_firewall();
   for (const proto::PortConfig& port : from.ports()) {
     SKEP_TRY_ASSIGN(service.ports.emplace_back(), codec::decode(port));
   }

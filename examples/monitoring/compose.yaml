@@ -38,8 +38,8 @@ services:
     volumes:
       - grafana:/var/lib/grafana
     ports: ["3000:3000"]
-    # WARNING: this port has no TLS, and is open to everyone who can reach a node, even if a firewall such as ufw
-    # doesn't allow it. To limit it, uncomment these lines, and put your own addresses in them.
+    # WARNING: this port has no TLS, and is open to everyone whom a node's firewall admits.
+    # To limit it, uncomment these lines, and put your own addresses in them.
     # deploy:
     #   labels: {skep.publish.allow: 192.168.1.0/24}  # only these clients may connect
 

@@ -6,7 +6,7 @@
 #
 # Then open port 8080 of any node, log in as "admin" with the password "admin", and change that password.
 #
-# WARNING: until then, everyone who can reach a node can log in, even if a firewall such as ufw doesn't allow the port.
+# WARNING: until then, everyone whom a node's firewall admits can log in.
 # Before you deploy, uncomment the label skep.publish.allow below, and put your own addresses in it.
 name: site
 

@@ -65,6 +65,11 @@ class LocalNetwork {
   // Compares the bridge and its endpoints in the kernel with what skep has set up, and returns one
   // message for each difference.
   asio::awaitable<Result<std::vector<std::string>>> check() const { return driver_.check(id_, ""); }
+  // Which of these ports the node's firewall closes.
+  asio::awaitable<Result<std::vector<drivers::ClosedPort>>> firewall_check(
+      std::vector<drivers::NodePort> ports) const {
+    return driver_.firewall_check(id_, std::move(ports));
+  }
   // Call these if the kernel's state no longer matches what skep has set up. repair() repeats the
   // driver calls that created the network, and rejoin() those that attached an endpoint. Addresses
   // don't change.

@@ -49,6 +49,20 @@ class Networks {
     bool global = false;  // it serves only cluster networks; otherwise the default scope is local
   };
   virtual std::vector<Driver> drivers() const = 0;
+
+  struct ClosedPort {
+    model::Port port;
+    std::string command;    // opens it
+    bool partly = false;    // the firewall admits some clients to every port
+    bool bypassed = false;  // it is published, and doesn't heed the firewall
+  };
+  struct Firewall {
+    std::vector<ClosedPort> closed;
+    bool is_ignored = false;  // by the node's balancer
+  };
+  // Which of `ports` the node's firewall closes. Without any, which of the first 1 024 that the node
+  // publishes for other machines. Errors: those of the bridge's driver.
+  virtual boost::asio::awaitable<Result<Firewall>> firewall(std::vector<model::Port> ports) = 0;
 };
 
 }  // namespace skep::agent

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/rules/allowed_clients.hpp"
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/networks/kernel_tables.hpp"
 
@@ -121,6 +122,54 @@ std::vector<Networks::Driver> NodeNetworks::drivers() const {
     all.push_back({name, all_drivers.others.at(name)->is_global()});
   std::ranges::sort(all, {}, &Driver::name);
   return all;
+}
+
+std::map<model::Port, bool> NodeNetworks::public_ports() {
+  std::map<model::Port, bool> ports;
+  if (const NetworkReconciler* ingress = cluster.ingress()) {
+    for (const auto* service : ingress->table().all<endpoints::ServiceEntry>()) {
+      if (model::is_for_own_node(service->allowed_clients, {})) continue;
+      for (const model::PortConfig& port : service->ports) {
+        if (port.relay_for == 0) ports[port.on_node()] = service->heeds_firewall;
+      }
+    }
+  }
+  for (const auto& [id, sandbox] : sandboxes.all()) {
+    for (const model::PortConfig& port : cluster.host_ports().ports_of(id)) {
+      if (!model::is_for_own_node(sandbox.spec->allowed_clients, port.address))
+        ports[port.on_node()] = sandbox.spec->confined;
+    }
+  }
+  return ports;
+}
+
+asio::awaitable<Result<Networks::Firewall>> NodeNetworks::firewall(std::vector<model::Port> ports) {
+  constexpr size_t kPortsMax = 1024;  // of skep/network.h
+  const std::map<model::Port, bool> heeding = public_ports();
+  if (ports.empty()) {
+    for (const auto& one : heeding) ports.push_back(one.first);
+  }
+  ports.resize(std::min(ports.size(), kPortsMax));
+  std::vector<drivers::NodePort> asked;
+  for (const model::Port port : ports)
+    asked.push_back({std::string(protocol_name(port.protocol)), port.number});
+  Firewall found;
+  if (asked.empty()) co_return found;
+  const auto closed = co_await bridge.firewall_check(std::move(asked));
+  if (!closed && closed.error().kind == ErrorKind::unimplemented) co_return found;
+  if (!closed) co_return fail(closed.error());
+  for (const drivers::ClosedPort& one : *closed) {
+    const model::Port port{static_cast<uint16_t>(one.port), one.protocol == "tcp"
+                                                                ? model::PortProtocol::tcp
+                                                                : model::PortProtocol::udp};
+    found.closed.push_back(
+        {port, one.command, one.partly, heeding.contains(port) && !heeding.at(port)});
+  }
+  drivers::BalancerDriver* balancer = cluster.plane().balancers().chosen();
+  if (found.closed.empty() || !balancer) co_return found;
+  SKEP_CO_TRY_ASSIGN(const drivers::BalancerCapabilities has, co_await balancer->capabilities());
+  found.is_ignored = !has.firewall;
+  co_return found;
 }
 
 void NodeNetworks::take(const NetworkChanges& changes) {

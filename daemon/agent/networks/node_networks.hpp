@@ -32,6 +32,7 @@ class NodeNetworks final : public Networks {
   asio::awaitable<Status> remove_local(std::string id) override;
   std::vector<model::Network> cluster_networks() const override { return cluster.list(); }
   std::vector<Driver> drivers() const override;
+  asio::awaitable<Result<Firewall>> firewall(std::vector<model::Port> ports) override;
 
   // A task's networks, as `docker inspect` shows them.
   std::vector<ContainerNetwork> shown(const Endpoints& endpoints) const;
@@ -52,6 +53,8 @@ class NodeNetworks final : public Networks {
   Sandboxes sandboxes;
 
  private:
+  // The ports that the node publishes for other machines, and whether each heeds the firewall.
+  std::map<model::Port, bool> public_ports();
   std::set<drivers::NetworkDriver*> other_drivers() const;
   asio::awaitable<void> restore(drivers::NetworkDriver* driver);
   drivers::RestorePlan plan_for(const drivers::NetworkDriver& driver);

@@ -21,6 +21,7 @@
 #include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/handler/lookup.hpp"
 #include "daemon/api/handler/service_specs.hpp"
+#include "daemon/api/status/facts.hpp"
 #include "daemon/base/random_ids.hpp"
 #include "sdk/os/json.hpp"
 
@@ -71,6 +72,7 @@ Answer create_service(Context& context, const Request& request, Exchange&) {
       co_await context.shared.image_lookups.complete(context.images, nullptr, &spec.task);
   SKEP_CO_TRY_ASSIGN(store, need_store(context));
   SKEP_CO_TRY(settle_spec(spec, nullptr, *store, warnings));
+  SKEP_CO_TRY(co_await refuse_closed_ports(context, std::vector(1, spec)));
   SKEP_CO_TRY(co_await vet_spec(context, request, model::ServiceId(), spec));
   manager::CreateService create{spec};
   SKEP_CO_TRY_ASSIGN(const std::string id, co_await api::write(context, std::move(create)));
@@ -225,6 +227,7 @@ Answer update_service(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(store, need_store(context));  // the pointer doesn't outlive a suspension
   SKEP_CO_TRY(settle_spec(after, before.get(), *store, warnings));
   SKEP_CO_TRY(admit_spec(context, request, after, answers));
+  SKEP_CO_TRY(co_await refuse_closed_ports(context, std::vector(1, after)));
   SKEP_CO_TRY(co_await vet_spec(context, request, service->id, after));
   SKEP_CO_TRY_ASSIGN(const std::optional<int64_t> canary, request.query_number("canary"));
   if (canary.value_or(1) < 1)

@@ -150,6 +150,7 @@ Answer create_standalone(Context& context, const Request& request, Exchange&) {
   const Status resolved =
       co_await resolve_standalone_networks(context, request, asked.spec.task.networks);
   SKEP_CO_TRY(without_404(resolved));
+  asked.spec.task.confined = true;
   const model::TaskSpec& task = asked.spec.task;
   SKEP_CO_TRY(model::validate_standalone_task(task));
   SKEP_CO_TRY(agent::check_log_patterns("LogConfig", model::log_driver_of(task)));

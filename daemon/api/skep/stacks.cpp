@@ -31,6 +31,7 @@
 #include "daemon/api/handler/subnet_rights.hpp"
 #include "daemon/api/handler/volume_checks.hpp"
 #include "daemon/api/skep/shown_changes.hpp"
+#include "daemon/api/status/facts.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/random_ids.hpp"
 #include "sdk/os/json.hpp"
@@ -447,6 +448,8 @@ Answer switch_stack(Context& context, const Request& request, const PlanStack& p
       !base.empty() && base != std::to_string(preview.change.base))
     co_return fail(ErrorKind::conflict,
                    "stack " + name + " was changed since the preview; preview it again");
+  if (preview.change.rollback_to == 0 && preview.change.reason.empty())
+    SKEP_CO_TRY(co_await refuse_closed_ports(context, preview.change.services));
   Response answer = Response::json(std::move(preview.answer));
   if (request.query_flag("dry-run")) co_return std::move(answer).about("dry-run", "true");
   if (preview.changes_something)

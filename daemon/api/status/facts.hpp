@@ -12,4 +12,9 @@ namespace skep::api {
 // and must not be cancelled.
 asio::awaitable<Result<status::Facts>> gather_facts(Context& context, Role role);
 
+// Fails with `conflict` if one of these specs newly needs a port that every ready node's firewall closes.
+// Takes up to 20 s. Runs on the event loop, and must not be cancelled.
+asio::awaitable<Status> refuse_closed_ports(Context& context,
+                                            std::vector<model::ServiceSpec> specs);
+
 }  // namespace skep::api

@@ -13,7 +13,8 @@
 #include <nlohmann/json.hpp>
 
 #include "core/base/text.hpp"
-#include "core/status/status.hpp"
+#include "core/rules/network_attachments.hpp"
+#include "core/status/firewalls.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/metrics/families.hpp"
@@ -28,8 +29,10 @@
 
 namespace skep::status {
 // A field that an older node doesn't send gets its default.
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(ClosedPort, port, command, partly, bypassed)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(NodeHealth, disk_percent, disk_error, drift,
-                                                network_error, driver_error, bundled, port_error)
+                                                network_error, driver_error, bundled, port_error,
+                                                closed_ports, ignores_firewall)
 }  // namespace skep::status
 
 namespace skep::api {
@@ -55,17 +58,40 @@ status::NodeHealth parse_node_health(const Result<std::string>& body) {
   }
 }
 
-asio::awaitable<void> ask_node_health(Context& context, Role role, model::NodeId node,
-                                      status::NodeHealth& node_health) {
-  Request asker;
-  asker.principal = {"the status", role};
+asio::awaitable<void> ask_node_health(Context& context, const Request& asker, model::NodeId node,
+                                      std::string query, status::NodeHealth& node_health) {
   const Result<std::string> body = co_await fetch_from_node(
-      context, asker, node, "GET", "/skep/v1/status/node", kNodeHealthBytesMax);
+      context, asker, node, "GET", "/skep/v1/status/node" + query, kNodeHealthBytesMax);
   node_health = parse_node_health(body);
 }
 
-// The handler of GET /skep/v1/status/node.
-Answer own_node_health(Context& context, const Request&, Exchange&) {
+// Adds the closed ports among `ports`, or among the node's published ones. They get half of the answer.
+asio::awaitable<Status> add_closed_ports(Context& context, std::vector<model::Port> ports,
+                                         status::NodeHealth& node_health) {
+  SKEP_CO_TRY_ASSIGN(const agent::Networks::Firewall firewall,
+                     co_await context.networks.firewall(std::move(ports)));
+  node_health.ignores_firewall = firewall.is_ignored;
+  size_t bytes = 0;
+  for (const agent::Networks::ClosedPort& one : firewall.closed) {
+    status::ClosedPort closed{model::port_text(one.port), one.command, one.partly, one.bypassed};
+    bytes += json_text(nlohmann::json(closed)).size();
+    if (bytes > kNodeHealthBytesMax / 2) break;
+    node_health.closed_ports.push_back(std::move(closed));
+  }
+  co_return Status();
+}
+
+// The handler of GET /skep/v1/status/node. With the parameter `port`, which may be repeated, it tells
+// only which of those the firewall closes.
+Answer own_node_health(Context& context, const Request& request, Exchange&) {
+  std::vector<model::Port> ports;
+  for (const std::string& text : request.query_values("port")) {
+    SKEP_CO_TRY_ASSIGN(ports.emplace_back(), model::parse_port_text(text));
+  }
+  if (status::NodeHealth only_ports; !ports.empty()) {
+    SKEP_CO_TRY(co_await add_closed_ports(context, ports, only_ports));
+    co_return Response::json(json_text(nlohmann::json(only_ports)));
+  }
   const manager::Membership membership = context.control.membership();
   status::NodeHealth node_health{.network_error = membership.network_error};
   if (membership.is_manager || membership.log_lost) node_health.disk_error = membership.error;
@@ -81,6 +107,9 @@ Answer own_node_health(Context& context, const Request&, Exchange&) {
   // If skep was installed from its release archive, the installer has set SKEP_BUNDLED to the
   // archive's programs that this node uses, such as "runc 1.1.5, tini 0.19.0".
   if (const char* bundled = std::getenv("SKEP_BUNDLED")) node_health.bundled = bundled;
+  const Status read = co_await add_closed_ports(context, ports, node_health);
+  if (!read && node_health.driver_error.empty())
+    node_health.driver_error = "the firewall's rules can't be read: " + read.error().message;
   const Disks disks = co_await measure_disks(context);
   if (disks.empty()) co_return fail(ErrorKind::internal, "its disks can't be measured");
   for (const auto& [name, disk] : disks) {
@@ -111,8 +140,10 @@ asio::awaitable<Result<HealthByNode>> gather_node_health(Context& context, Role 
     return Status();
   };
   SKEP_CO_TRY(co_await read.run(choose_nodes));
+  Request asker;
+  asker.principal = {"the status", role};
   const auto ask = [&](size_t at) {
-    return ask_node_health(context, role, nodes[at], all.at(nodes[at]));
+    return ask_node_health(context, asker, nodes[at], "", all.at(nodes[at]));
   };
   co_await for_many_nodes(context, nodes.size(), ask);
   co_return all;
@@ -126,6 +157,51 @@ asio::awaitable<Result<status::Facts>> gather_facts(Context& context, Role role)
   SKEP_CO_TRY_ASSIGN(facts.node_health, co_await gather_node_health(context, role));
   if (context.control.leader()) facts.lost_images = co_await context.control.lost_images();
   co_return facts;
+}
+
+asio::awaitable<Status> refuse_closed_ports(Context& context,
+                                            std::vector<model::ServiceSpec> specs) {
+  constexpr size_t kPortsAskedMax = 256;
+  SKEP_CO_TRY_ASSIGN(const store::View* store, need_whole_store(context));
+  std::vector<status::NeededPort> needed;
+  for (const model::ServiceSpec& spec : specs) {
+    const store::Row<model::Service> service = store->service_by_name(spec.name);
+    const store::Row<model::ServiceSpec> before = service ? store->spec_of(*service) : nullptr;
+    std::ranges::move(status::newly_needed_ports(before.get(), spec), std::back_inserter(needed));
+  }
+  needed.resize(std::min(needed.size(), kPortsAskedMax));
+  if (needed.empty() || status::asks_only_managers(*store)) co_return Status();
+  // This node is asked first and alone, which settles it wherever there is no firewall.
+  const store::Row<model::Node> self = store->node(context.control.membership().node);
+  if (!self) co_return Status();
+  std::vector<model::NodeId> others;
+  store->each_node([&](const store::Row<model::Node>& node) {
+    if (node->is_ready() && node->id != self->id) others.push_back(node->id);
+  });
+  std::vector<model::Port> ports;
+  for (const status::NeededPort& one : needed) ports.push_back(one.port);
+  // A node that can't tell counts as open: the status reports it, and it mustn't stop a deploy.
+  std::vector<status::NodeHealth> answers(1);
+  if (!co_await add_closed_ports(context, ports, answers.front())) co_return Status();
+  const auto is_open = [&](const status::NeededPort& one) {
+    return std::ranges::any_of(answers, [&](const auto& node) { return !closure_of(one, node); });
+  };
+  std::erase_if(needed, is_open);
+  if (needed.empty()) co_return Status();
+  std::string target;
+  for (const status::NeededPort& one : needed)
+    model::append_item(target, "&", "port=" + model::port_text(one.port));
+  answers.resize(1 + others.size());
+  const Request asker = Request::routine();
+  const auto ask = [&](size_t at) {
+    return ask_node_health(context, asker, others[at], "?" + target, answers[1 + at]);
+  };
+  co_await for_many_nodes(context, others.size(), ask);
+  std::erase_if(needed, is_open);
+  if (needed.empty()) co_return Status();
+  const status::ClosedPort& closed = *closure_of(needed.front(), answers.front());
+  co_return fail(ErrorKind::conflict,
+                 status::closed_everywhere(needed.front(), closed, self->shown_name()));
 }
 
 // --- the feed of cluster changes, which all clients of GET /skep/v1/watch share

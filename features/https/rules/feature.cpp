@@ -178,7 +178,8 @@ constexpr model::FeatureLabel kLabels[] = {
      .validate = &validate_site,
      .required_ports = &site_ports,
      .drain_time = std::chrono::seconds(2),  // the proxy reuses a connection for half of it
-     .has_sublabels = true},
+     .has_sublabels = true,
+     .entry_port = 443},
     {.name = kFallbackLabel, .needs = model::Role::admin, .validate = &validate_fallback},
 };
 

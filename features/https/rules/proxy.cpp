@@ -326,6 +326,9 @@ class HttpsProxy final : public planner::Module {
       cluster.https_keys.relay_key = model::id_text(ids_.next());
       draft.put(std::move(cluster));
     }
+    // A proxy that an earlier skep made stays open until an administrator updates it.
+    spec.heeds_firewall |=
+        !present && draft.cluster()->feature_level >= model::FeatureLevel::safe_defaults;
     describe_proxy(*draft.cluster(), spec);
     label_with_release(draft, spec.task);
     spec.labels.erase(kUnlistedSitesKey);

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The walkthrough on nodes that also run Debian's dockerd and ufw, with only Swarm's ports open.
+# The walkthrough on nodes that also run Debian's dockerd and ufw, with only Swarm's ports and the published one open.
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/../../support/nodes/lib.sh"
 source "$tree/tests/support/nodes/firewalls.sh"
@@ -15,6 +15,7 @@ heal_limit_ms=30000  # the plain walkthrough tests the speed
 boot() {
   lay_packages "$@"
   start_ufw "$1"
+  ufw "$1" allow 8080/tcp
   start_dockerd "$1"
 }
 

@@ -4,17 +4,15 @@ tests/support/nodes/firewalls.sh starts those programs, as it does for the walkt
 
 SPDX-License-Identifier: Apache-2.0
 """
-import contextlib
 import json
 import re
-import socket
 from subprocess import STDOUT
 
 import pytest
 
 from firewalls import IPTABLES, firewalls, needs_packages
 from harness import BUSYBOX, HTTPD, SKEP, Matching, after, all_nodes, curl, eventually, node1, node2, node3, run_in
-from traffic import OUTSIDE, OUTSIDE_ADDRESS, inside, request
+from traffic import OUTSIDE, OUTSIDE_ADDRESS
 
 SERVER = f"{BUSYBOX} httpd -f -h /etc"
 GATEWAY = f"{OUTSIDE_ADDRESS}:9999"
@@ -85,26 +83,18 @@ def test_containers_work_behind_a_firewall_or_net_check_says_what_to_do(new_clus
 @pytest.mark.endurance
 @needs_packages(*IPTABLES)
 @after(test_containers_work_behind_a_firewall_or_net_check_says_what_to_do)
-def test_ipv6_clients_reach_a_published_port_and_no_other():
-    def fetch(port, source_port=0):
-        with contextlib.suppress(OSError), inside(OUTSIDE):
-            with socket.create_connection(("fd77::11", port), 2, ("::", source_port)) as client:
-                return request(client, "/hostname") if source_port else "connected"
-
+def test_the_default_policy_of_ip6tables_closes_a_published_port_too():
     firewalls("give_ipv6 1")
     node1.docker(f"run -d --hostname published -p 8080:80 {SERVER}")
-    with inside(node1.namespace):
-        proxy = socket.create_server(("::", 6000), family=socket.AF_INET6)
-    with proxy:
-        proxy.setsockopt(socket.SOL_IP, socket.IP_TRANSPARENT, 1)
-        eventually(lambda: fetch(6000), within_s=30)
-        for program in ("ip6tables-nft", "ip6tables-legacy"):
-            for rule in ("-A INPUT -p ipv6-icmp -j ACCEPT", "-A INPUT -m conntrack --ctstate ESTABLISHED -j ACCEPT", "-P INPUT DROP"):
-                node1.run(f"{program} -w {rule}")
-        wait_for_repair()
-        for _ in range(2):  # the second connection meets the first one's TIME_WAIT
-            eventually(lambda: fetch(8080, source_port=5555), "published", within_s=30)
-        assert not fetch(6000)
+    eventually(lambda: curl("http://[fd77::11]:8080/hostname"), "published", within_s=30)
+    for program in ("ip6tables-nft", "ip6tables-legacy"):
+        for rule in ("-A INPUT -p ipv6-icmp -j ACCEPT", "-A INPUT -m conntrack --ctstate ESTABLISHED -j ACCEPT", "-P INPUT DROP"):
+            node1.run(f"{program} -w {rule}")
+    wait_for_repair()
+    curl("--max-time", 1, "http://[fd77::11]:8080", fails=BLOCKED)
+    for program in ("ip6tables-nft", "ip6tables-legacy"):
+        node1.run(f"{program} -w -I INPUT -p tcp --dport 8080 -j ACCEPT")
+    assert curl("http://[fd77::11]:8080/hostname") == "published"
 
 
 @pytest.mark.endurance
@@ -130,6 +120,12 @@ def wait_until_all_works():
     wait_for_repair(60)
 
 
+def open_as_the_status_says(node):
+    """The status has the command for the first node that closes the port."""
+    (command,) = re.findall(f"8080/tcp of web is closed [a-z ]*on {node.name}.*?`(.*?)`", node1.skep("status", check=False))[:1]
+    node.shell(command.replace("ufw", "/usr/bin/python3 /usr/sbin/ufw"))
+
+
 def assert_docker_is_unchanged():
     eventually(lambda: reaches(dockerd, "theirs", GATEWAY, 1))
     eventually(lambda: curl(f"{node1.address}:7000/passwd"))
@@ -153,6 +149,12 @@ def test_ufw_firewalld_and_dockerd_start_reload_and_keep_what_they_protect(new_c
     dockerd("network create compose")
     dockerd(f"run -d --restart always --stop-signal KILL --name theirs --network compose -p 7000:80 {SERVER}")
     dockerd(f"run -d --restart always --stop-signal KILL --name hidden {SERVER}")
+    for node in all_nodes():
+        curl("--max-time", 1, f"{node.address}:8080", fails=BLOCKED)
+    curl("--max-time", 1, "http://[fd77::11]:8080", fails=BLOCKED)
+    node1.skep(f"service create --publish 8081:80 {HTTPD}", fails="run `ufw allow 8081/tcp`")
+    for node in all_nodes():
+        open_as_the_status_says(node)
     wait_until_all_works()
     assert_docker_is_unchanged()
 
@@ -165,9 +167,12 @@ def test_ufw_firewalld_and_dockerd_start_reload_and_keep_what_they_protect(new_c
     firewalls(f"ufw 1 route deny to {OUTSIDE_ADDRESS}")
     assert not reaches(node1.skep, "client", GATEWAY, 1)
     firewalls(f"ufw 1 route delete deny to {OUTSIDE_ADDRESS}; ufw 1 deny 8080")
-    curl("http://[fd77::11]:8080", fails=BLOCKED)
+    firewalls("ufw 1 delete allow 8080/tcp")
+    for host in (node1.address, "[fd77::11]"):
+        curl("--max-time", 1, f"http://{host}:8080", fails=BLOCKED)
+    open_as_the_status_says(node1)
 
-    firewalls("ufw 1 delete deny 8080; ufw 1 reload; ufw 2 default reject routed; on 3 firewall-cmd -q --reload")
+    firewalls("ufw 1 reload; ufw 2 default reject routed; on 3 firewall-cmd -q --reload")
     wait_until_all_works()
 
     firewalls("stop_background 1 dockerd; start_dockerd 1")

@@ -274,6 +274,9 @@ class FakeNetworks final : public agent::Networks {
     co_return fail(ErrorKind::unavailable, "this world creates no local networks");
   }
   asio::awaitable<Status> remove_local(std::string) override { co_return Status(); }
+  asio::awaitable<Result<Firewall>> firewall(std::vector<model::Port>) override {
+    co_return Firewall();
+  }
 
  private:
   const ApiWorld& world_;

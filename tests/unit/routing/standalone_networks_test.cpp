@@ -181,7 +181,11 @@ TEST_CASE("a host-mode port has the allowed clients of the task that holds it no
   ports.restore(old, {2}, {port});
   ports.close(old);
   ports.restore(next, {3}, {port});
-  ports.allow(next, std::vector<std::string>(1, "192.0.2.0/24"));
+  model::TaskSpec spec;
+  spec.allowed_clients = {"192.0.2.0/24"};
+  spec.confined = true;
+  ports.allow(next, spec);
+  CHECK(ports.services({1}, {}).at(0).heeds_firewall);
   CHECK(ports.services({1}, {}).at(0).allow == std::vector<std::string>(1, "192.0.2.0/24"));
 }
 

@@ -94,8 +94,10 @@ ports::WantedPorts HostPorts::to_reserve() const {
   ports::WantedPorts all;
   for (const auto& [sandbox, owner] : sandboxes_) {
     for (const model::PortConfig& port : owner.ports) {
-      if (!owner.closed || !all.contains(port.on_node()))
-        all[port.on_node()] = {port.address, model::allowed_ipv6(owner.allowed_clients)};
+      if (owner.closed && all.contains(port.on_node())) continue;
+      all[port.on_node()] = {.address = port.address,
+                             .ipv6_clients = model::allowed_ipv6(owner.allowed_clients),
+                             .heeds_firewall = owner.heeds_firewall};
     }
   }
   return all;
@@ -125,6 +127,7 @@ std::vector<drivers::LbService> HostPorts::services(model::Ipv4 node,
       if (service.ports.empty() || !owner.closed) {
         addresses[port.on_node()] = port.address;
         service.allow = model::allowed_ipv4(owner.allowed_clients);
+        service.heeds_firewall = owner.heeds_firewall;
       }
       if (service.ports.empty()) service.ports = {own};
       service.backends.push_back(

@@ -46,10 +46,11 @@ class HostPorts {
   // After a restart of skepd, records again the host-mode ports that claim() had assigned to a
   // container.
   void restore(SandboxId sandbox, model::Ipv4 address, List ports);
-  // Sets the address ranges from which clients may reach a container's host-mode ports. Requires:
-  // `sandbox`, which identifies the container, was added by claim() or restore().
-  void allow(SandboxId sandbox, std::vector<std::string> clients) {
-    sandboxes_.at(sandbox).allowed_clients = std::move(clients);
+  // Sets which clients may reach a container's host-mode ports, from its spec. Requires: `sandbox`,
+  // which identifies the container, was added by claim() or restore().
+  void allow(SandboxId sandbox, const model::TaskSpec& spec) {
+    sandboxes_.at(sandbox).allowed_clients = spec.allowed_clients;
+    sandboxes_.at(sandbox).heeds_firewall = spec.confined;
   }
   // Call when a container's process has exited. Makes its host-mode ports available to other
   // containers. Returns whether that changed anything.
@@ -89,6 +90,7 @@ class HostPorts {
     List ports;
     bool closed = false;
     std::vector<std::string> allowed_clients = {};
+    bool heeds_firewall = false;
   };
 
   std::map<SandboxId, Owner> sandboxes_;

@@ -209,6 +209,7 @@ ports::WantedPorts wanted_ports(const endpoints::Table& table) {
   for (const ServiceEntry* service : table.all<ServiceEntry>()) {
     const std::vector<std::string> clients = model::allowed_ipv6(service->allowed_clients);
     for (const model::PortConfig& port : published_ports(*service, table)) {
+      wanted[port.on_node()].heeds_firewall = service->heeds_firewall;
       if (port.relay_for == 0) {
         wanted[port.on_node()].ipv6_clients = clients;
         continue;
@@ -235,6 +236,7 @@ std::optional<drivers::LbService> balanced_service(const endpoints::ServiceEntry
     (closed ? balanced.closed_ports : balanced.ports).push_back(balanced_port(port, port.target));
   }
   balanced.allow = model::allowed_ipv4(service.allowed_clients);
+  balanced.heeds_firewall = service.heeds_firewall;
   std::vector<const TaskEntry*> tasks;
   if (subset) {
     for (const auto& [id, member] : *subset) tasks.push_back(table.find<TaskEntry>(id.bits));

@@ -67,7 +67,7 @@ asio::awaitable<Result<HostPorts::List>> SandboxPorts::open(SandboxId id, PortRa
     co_return fail(ErrorKind::unavailable, "waiting for the managers to list the published ports");
   SKEP_CO_TRY_ASSIGN(wanted, table_.claim(id, bridge_address(sandbox.endpoints), wanted, listening,
                                           cluster_.ingress_ports()));
-  table_.allow(id, sandbox.spec->allowed_clients);
+  table_.allow(id, *sandbox.spec);
   changed(id);
   ingress->add_user(id);  // keeps the object alive during the wait
   const Status opened = co_await ingress->ready();
@@ -159,8 +159,10 @@ void SandboxPorts::keep(const Sandbox& sandbox) {
   if (sandbox.on_host()) return;  // the process opens them itself
   ports::WantedPorts kept;
   for (const model::PortConfig& port : sandbox.spec->host_ports) {
-    if (port.published != 0)
-      kept[port.on_node()] = {port.address, model::allowed_ipv6(sandbox.spec->allowed_clients)};
+    if (port.published == 0) continue;
+    kept[port.on_node()] = {.address = port.address,
+                            .ipv6_clients = model::allowed_ipv6(sandbox.spec->allowed_clients),
+                            .heeds_firewall = sandbox.spec->confined};
   }
   if (kept.empty()) return;
   if (table_.keep(sandbox.id, std::move(kept))) cluster_.wake_ingress();
@@ -180,7 +182,7 @@ void SandboxPorts::expect(SandboxId id) {
 void SandboxPorts::restore(const StoredSandbox& stored) {
   if (stored.open_ports.empty() || stored.on_host()) return;
   table_.restore(stored.id, stored.address, stored.open_ports);
-  table_.allow(stored.id, stored.spec->allowed_clients);
+  table_.allow(stored.id, *stored.spec);
   changed(stored.id);
 }
 

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "core/rules/metadata.hpp"
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/networks/local_network.hpp"
 #include "daemon/base/clock.hpp"
@@ -41,14 +42,16 @@ drivers::JoinEndpoint bridge_join(const SandboxState& sandbox) {
             .default_route = default_route,
             .isolated = apart,
             .confined = sandbox.client.confined,
-            .sealed = apart};
+            .sealed = apart,
+            .no_metadata = model::is_kept_from_metadata(*sandbox.spec)};
   }
   return {.netns = sandbox.client.netns,
           .interface = sandbox.interfaces.front().name,
           .default_route = default_route,
           .isolated = (sandbox.endpoints.size() > 1 || sandbox.spec->reloads()) &&
                       !model::joins(*sandbox.spec, model::kBridgeNetwork),
-          .confined = sandbox.client.confined};
+          .confined = sandbox.client.confined,
+          .no_metadata = model::is_kept_from_metadata(*sandbox.spec)};
 }
 
 // Builds the driver request that joins `sandbox.endpoints[number]` to its network. Requires:
