@@ -217,7 +217,7 @@ class StackClient {
   enum class Volumes : uint8_t { keep, remove };
   Result<int> remove(Volumes volumes) {
     std::optional<int> code;
-    bool has_volumes = false;
+    bool has_volumes = false, keeps_services = false;
     for (const std::string kind : {"service", "secret", "config", "network"}) {
       SKEP_TRY_ASSIGN(const Json objects, stack_objects(daemon_, name_, kind + "s"));
       for (const Json& object : objects) {
@@ -226,6 +226,7 @@ class StackClient {
         say(removed ? "remove " + kind + " " + name : removed.error().message,
             removed ? stdout : stderr);
         code = removed ? code.value_or(0) : 1;
+        keeps_services |= !removed && kind == "service";
         for (const Json& mount : array_at(object, "/Spec/TaskTemplate/ContainerSpec/Mounts"))
           has_volumes |=
               text_at(mount, "/Type") == "volume" && !text_at(mount, "/Source").empty() &&
@@ -233,7 +234,7 @@ class StackClient {
       }
     }
     remove_unused_folders(daemon_, name_);
-    if (!options_.detach) SKEP_TRY(wait_until_gone());
+    if (!options_.detach && !keeps_services) SKEP_TRY(wait_until_gone());
     if (volumes == Volumes::remove) {
       SKEP_TRY_ASSIGN(const std::optional<int> own_code, remove_volumes());
       if (own_code) code = std::max(code.value_or(0), *own_code);

@@ -28,9 +28,8 @@ constexpr std::string_view kSystemPaths[] = {
 constexpr std::string_view kProgramFolders[] = {
     "/bin/",      "/sbin/",    "/lib/",           "/usr/bin/",
     "/usr/sbin/", "/usr/lib/", "/usr/local/bin/", "/usr/share/zoneinfo/"};
-// These do too, but a service may have a folder of its own below them.
-constexpr std::string_view kMachinePaths =
-    "/tmp /var/tmp /var/log /etc/hosts /etc/hostname /etc/resolv.conf /etc/machine-id /etc/passwd "
+constexpr std::string_view kMachineFiles =
+    "/etc/hosts /etc/hostname /etc/resolv.conf /etc/machine-id /etc/passwd "
     "/etc/group";
 
 // Expands the template in a volume's name. Returns "" if the name depends on the task's id or node,
@@ -158,9 +157,15 @@ bool is_data_path(const std::string& path) {
                               [&](std::string_view system) { return folder.starts_with(system); });
 }
 
+bool is_scratch_path(const std::string& path) {
+  const std::string clean = clean_path(path);
+  return is_among(clean, "/tmp /var/tmp /var/log /run /var/run") ||
+         clean.starts_with("/var/run/") || (clean.starts_with("/run/") && !is_data_path(clean));
+}
+
 bool is_machine_path(const std::string& path) {
   const std::string clean = clean_path(path);
-  return !is_data_path(clean) || is_among(clean, kMachinePaths) ||
+  return !is_data_path(clean) || is_scratch_path(clean) || is_among(clean, kMachineFiles) ||
          std::ranges::any_of(kProgramFolders,
                              [&](std::string_view top) { return (clean + "/").starts_with(top); });
 }

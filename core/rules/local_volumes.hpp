@@ -59,6 +59,8 @@ bool may_be_local(const Mount& mount);
 // Whether a service might keep its data in a writable bind mount of this host path. False for
 // sockets, and for system paths such as /run.
 bool is_data_path(const std::string& path);
+// Whether all programs use the path for what they can do without, as with /tmp. Below /var/log, one may have its own.
+bool is_scratch_path(const std::string& path);
 // Whether the path is the machine's own, as /tmp, /var/log and /usr/bin are. It then counts as data only
 // under a label that says so.
 bool is_machine_path(const std::string& path);

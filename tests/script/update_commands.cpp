@@ -147,6 +147,9 @@ const std::map<std::string, Setting> kSettings = {
     {"schedule", SKEP_SETS(s.labels["skep.schedule"] = model::replace_all(v, "_", " "))},
     {"on-drain", SKEP_SETS(s.labels["skep.on-drain"] = v)},
     {"and-bind", SKEP_SETS(s.task.container.mounts.push_back({model::MountType::bind, v, v}))},
+    {"socket",  // rw or ro
+     SKEP_SETS(s.task.container.mounts = {{model::MountType::bind, "/run/docker.sock", "/s", v == "ro"}})},
+    {"confined", SKEP_SETS(s.task.confined = v == "yes")},
     {"bind",  // rw, ro, or log for the machine's own folder
      SKEP_SETS(s.task.container.mounts = {
                    {model::MountType::bind, v == "log" ? "/var/log" : "/srv", "/data", v == "ro"}})},

@@ -78,7 +78,7 @@ std::vector<model::Mount> all_mounts(const ContainerConfig& config,
     model::Mount named = mount;
     named.source = name;
     if (config.observes_volumes && std::ranges::count(config.expected_volumes, name) == 0 &&
-        (model::is_machine_path(mount.target) || !model::may_be_local(named)))
+        (model::is_scratch_path(mount.target) || !model::may_be_local(named)))
       continue;
     mount.source = name;
     // If the mount names no volume driver, use the local one. Without a driver name, the node would

@@ -249,7 +249,8 @@ bool is_dispensable(const store::View& view, const Item& item) {
   };
   const std::string folder = item.folder();
   const data::DataRow row = data::at(view, item.node, item.name);
-  return (row && row->unwritten) || (!folder.empty() && !model::is_data_path(folder)) ||
+  return (row && row->unwritten) ||
+         (!folder.empty() && (!model::is_data_path(folder) || model::is_scratch_path(folder))) ||
          model::is_in_folder(folder, repository_on(view, item.node)) ||
          std::ranges::any_of(item.mounts, ends_with_its_task);
 }

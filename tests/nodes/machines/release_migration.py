@@ -29,7 +29,7 @@ pytestmark = [needs("restic", OLD_SKEP), standbys.needs_btrfs]
 MANAGERS = (node1, node2, node3)
 PLAYGROUND, FILES = pathlib.Path(DIR), node1.folder / "files"
 NEW = {"bin": BIN, "plugins": PLUGINS}  # by the playground's folder that each replaces
-OLD_LEVEL, NEW_LEVEL = 10, 11
+OLD_LEVEL, NEW_LEVEL = 10, 12
 STACK = f"""
 services:
   web:
@@ -247,7 +247,7 @@ def test_the_migration_outlives_its_managers(site):
 @after(test_the_migration_outlives_its_managers)
 def test_an_old_manager_refuses_the_new_state_and_leaves_it(site):
     install(node3, "old")
-    refusal = r"too old to be a manager of its cluster \(.*feature level is 11, this skep reads up to 10\): install the version"
+    refusal = r"too old to be a manager of its cluster \(.*feature level is 12, this skep reads up to 10\): install the version"
     eventually(lambda: node3.skep("service ls", fails=refusal))
     before = raft_files(node3)
     node3.restart()
