@@ -36,9 +36,10 @@ def test_a_container_at_a_manager_gets_no_empty_namesake_of_a_workers_volume():
     deploy("far", {"db": service(volumes=["data:/v"])}, {"data": None})
     node1.exec("far_db.1", "touch /v/rows")
     look = f"run --rm -v far_data:/v:ro {BUSYBOX} ls /v"
-    for client in node1.docker, node1.skep:
-        client(look, fails=f"far_data isn't on this node, but on {node2.name}; use `skep --node {node2.name} run`")
-    assert node1.skep(f"--node {node2.name} {look}") == "rows"
+    refusal = f"far_data isn't on this node, but on {node2.name}; use `skep --node {node2.name} run`"
+    node1.docker(look, fails=refusal)
+    node1.skep(look.replace("--rm", "--rm -v /tmp:/backup"), fails=refusal)
+    assert node1.skep(look) == "rows"
     node1.docker("volume create far_data")
     assert node1.docker(look) == ""
 

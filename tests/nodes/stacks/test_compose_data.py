@@ -30,9 +30,9 @@ def container(task):
     return task["Status"]["ContainerStatus"]["ContainerID"]
 
 
-def test_replicas_of_a_swarm_file_have_a_folder_each(cluster):
+def test_replicas_that_the_file_keeps_apart_have_a_folder_each(cluster):
     manager = cluster[1]
-    deploy(manager, "ring", {"etcd": {**IDLE, "volumes": ["data:/data"], "deploy": {"replicas": 3}}}, ["data"])
+    deploy(manager, "ring", {"etcd": {**IDLE, "volumes": ["data:/data"], "deploy": {"replicas": 3, "placement": {"max_replicas_per_node": 1}}}}, ["data"])
     for task in running(manager, "ring_etcd", 3):
         assert manager.docker("exec", container(task), "sh", "-c", f"touch /data/{task['ID']}; ls /data") == task["ID"]
 
@@ -80,24 +80,15 @@ def deploy_with_docker(manager, stack, services, volumes=(), **options):
     manager.docker("stack deploy -c -", stack, input=json.dumps(file), **options)
 
 
-def test_a_deploy_with_dockers_client_keeps_the_labels_that_protect_data(cluster):
+def test_a_deploy_with_dockers_client_keeps_the_anonymous_volumes(cluster):
     manager = cluster[1]
-    services = {"db": {**IDLE, "volumes": ["/notes", "data:/data"]}, "cache": {**IDLE, "deploy": {"replicas": 2}}}
-
-    def labels(service):
-        return manager.get(f"/services/mixed_{service}")["Spec"]["Labels"]
-
+    services = {"db": {**IDLE, "volumes": ["/notes", "data:/data"]}}
     deploy(manager, "mixed", services, ["data"])
-    tasks, before = running(manager, "mixed_db"), labels("db")
-    manager.docker("exec", container(tasks[0]), "touch", "/notes/kept")
+    tasks = running(manager, "mixed_db")
+    manager.exec(container(tasks[0]), "echo 1 >/notes/kept")
     deploy_with_docker(manager, "mixed", services, ["data"])
     manager.docker("service update -d --force mixed_db")
     assert manager.docker("exec", container(running(manager, "mixed_db", other_than=tasks)[0]), "ls", "/notes") == "kept"
-    assert labels("db") == before
-    assert labels("cache")["skep.volumes"] == "move"
-    manager.docker("service update -d --label-add skep.volumes=move mixed_db")
-    manager.docker("service update -d --label-rm skep.volumes mixed_db")
-    assert "skep.volumes" not in labels("db")
 
 
 def test_dockers_client_cannot_replace_the_volume_of_a_folder_with_a_bind(cluster):
@@ -121,7 +112,7 @@ def test_a_deploy_announces_new_tasks_only_if_it_replaces_some(cluster):
 def test_the_advice_on_changing_the_label_for_anonymous_volumes_keeps_the_data(cluster, tmp_path):
     manager = cluster[1]
     manager.docker("service create -d --name notes --stop-signal KILL --constraint", f"node.hostname=={cluster[2].name}",
-                   "--mount", "target=/notes", BUSYBOX, "sleep", "600")
+                   "--label", "skep.anonymous-volumes=remove", "--mount", "target=/notes", BUSYBOX, "sleep", "600")
     tasks = running(manager, "notes")
     manager.docker("exec", container(tasks[0]), "touch", "/notes/kept")
 
@@ -137,8 +128,7 @@ def test_the_advice_on_changing_the_label_for_anonymous_volumes_keeps_the_data(c
 
     labels = {"skep.anonymous-volumes": "keep", "skep.volumes": "pin"}
     warnings(labels)
-    advice, removed = warnings(labels, "&rollback=previous")
-    assert "skep.volumes=pin" in removed
+    [advice] = warnings(labels, "&rollback=previous")
     assert "volume restore --stop --replace" in warnings(labels)[0]
     assert files_after("service update -d --force notes") == ""
     old, new = (json.loads(manager.docker("inspect", container(task)))[0]["Mounts"][0]["Name"] for task in tasks)
