@@ -219,6 +219,7 @@ Result<std::vector<model::VolumeNews>> admit_mounts(store::Draft& after, const A
                                                     const model::StackChange& change,
                                                     std::vector<std::string>& warnings) {
   std::vector<model::VolumeNews> all;
+  if (!asker.seen) return all;
   base::RandomIds ids;
   for (const model::ServiceSpec& spec : change.services) {
     const model::ServiceSpec *before = present_spec(asker.whole, spec),
@@ -288,11 +289,8 @@ Result<StackPreview> preview_change(const store::View& store, const Asker& asker
       std::ranges::any_of(change.services, &needs_vetting))
     SKEP_TRY(vet_change(store, draft, principal));
   const bool changes_something = !draft.empty();
-  std::vector<model::VolumeNews> news;
-  if (asker.seen) {
-    SKEP_TRY_ASSIGN(news,
-                    admit_mounts(principal.scope ? among_all : draft, asker, change, warnings));
-  }
+  SKEP_TRY_ASSIGN(std::vector<model::VolumeNews> news,
+                  admit_mounts(principal.scope ? among_all : draft, asker, change, warnings));
   for (const scheduler::PlacementGroup& group : scheduler::groups_in(draft, change.stack)) {
     if (const scheduler::GroupSite site = scheduler::site_of(draft, group); site.other_data)
       warnings.push_back(group.names() + " can't run on one node yet: " + site.why_apart(draft));
