@@ -351,7 +351,7 @@ typedef struct skep_network_1 {
    *
    * Request:
    *   network  id                     The node's bridge.
-   *   ports    [NodePort] 0..1024
+   *   ports    [NodePort] 0..1024     The ports to check.
    * Reply:
    *   closed   [ClosedPort]           Those of the ports that are closed.
    * [reads network] [10 s] [optional] */

@@ -88,8 +88,9 @@ TEST_CASE_METHOD(TwoPeers,
   const raft::RaftId member{2};
   peers.set_addresses({{member, {model::NodeId{{1, 8}}, address(server)}}});
   peers.probe(member);
+  peers.send(message(2, raft::TimeoutNow{}));
   CHECK_FALSE(reaches([&] { return peers.reachable(member); }, std::chrono::milliseconds(700)));
-  CHECK(batches == 0);
+  CHECK(arrived[Method::raft] == 0);  // only an empty batch asks for its generation
 
   peers.set_addresses({{member, place()}});
   peers.probe(member);

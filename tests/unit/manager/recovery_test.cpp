@@ -147,7 +147,7 @@ TEST_CASE("an archive becomes the log of the same cluster's new and only member"
   }
   const storage::Loaded loaded = reloaded(disk);
   CHECK(loaded.identity.member == raft::RaftId{4});  // 3 was given out before
-  CHECK(raft::ordinal(loaded.identity.generation) == 2);
+  CHECK(formed_at(loaded.identity.generation) > kNow);
   CHECK(loaded.entries.empty());
   CHECK(loaded.snapshot.at.index == raft::Index{3});
   CHECK(loaded.snapshot.at.configuration.voters == std::vector<raft::RaftId>{{4}});
