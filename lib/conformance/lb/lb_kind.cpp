@@ -101,6 +101,7 @@ class LbKind : public Kind {
 
 json with_defaults(json service) {
   service.emplace("vips", json::array());
+  service.emplace("heeds_firewall", false);
   for (json& backend : service["backends"]) backend.emplace("draining", false);
   for (const char* const list : {"vips", "ports", "backends"}) {
     std::sort(service[list].begin(), service[list].end());

@@ -160,9 +160,9 @@ def test_mounts_and_their_users_outlast_skepd_and_the_driver():
     node1.docker("volume rm fast site")
 
 
-def test_an_anonymous_volume_goes_with_its_task():
+def test_an_anonymous_volume_goes_with_its_task_if_a_label_says_so():
     create("own", "--mount type=volume,target=/scratch --mount type=tmpfs,target=/ram,tmpfs-size=1m,tmpfs-mode=700 "
-           "--mount type=bind,source=/etc/hostname,target=/host/name,readonly")
+           "--mount type=bind,source=/etc/hostname,target=/host/name,readonly --label skep.anonymous-volumes=remove")
     in_task("own", "echo x >/scratch/x")
     anonymous, = volumes()
     assert in_task("own", "stat -c %a /ram; df -k /ram | awk 'NR == 2 {print $2}'") == "700\n1024"
