@@ -77,8 +77,11 @@ std::vector<model::Mount> all_mounts(const ContainerConfig& config,
         model::anonymous_volume_name(config.anonymous_volume_prefix, mount.target);
     model::Mount named = mount;
     named.source = name;
+    // The files of a device outlive its volume anyway.
+    const bool has_device =
+        mount.volume && mount.volume->driver && mount.volume->driver->options.contains("device");
     if (config.observes_volumes && std::ranges::count(config.expected_volumes, name) == 0 &&
-        (model::is_scratch_path(mount.target) || !model::may_be_local(named)))
+        (model::is_scratch_path(mount.target) || !model::may_be_local(named) || has_device))
       continue;
     mount.source = name;
     // If the mount names no volume driver, use the local one. Without a driver name, the node would

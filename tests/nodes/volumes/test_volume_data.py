@@ -33,7 +33,7 @@ def test_a_task_gets_a_spare_copy_only_if_the_operator_sends_it_there(new_cluste
     scale_to_zero(manager, "db")
     manager.docker("service update -d --constraint-rm node.role==manager db")
     manager.skep(f"volume move data {worker.name}")
-    serve(manager, "stray", "--constraint node.role==manager --mount src=data,dst=/data")
+    serve(manager, "stray", "--label skep.volumes=pin --constraint node.role==manager --mount src=data,dst=/data")
     manager.wait_for_task("stray", f"^Pending .*a move has left a spare copy of data on {manager.name}")
     manager.docker("service rm stray")
     worker.playground("crash")
