@@ -12,6 +12,7 @@
 #include "core/base/text.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/mounts.hpp"
+#include "daemon/agent/lifecycle/container_controller.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
 
 namespace skep::agent {
