@@ -23,7 +23,8 @@ namespace skep::data {
 enum class Sighting : uint8_t {
   empty_folder,  // only of a bind
   files,
-  share,  // or a socket, or a device
+  marked,  // a volume whose id has no row: its node decides whether a task may have it
+  share,   // or a socket, or a device
 };
 // By name, the nodes that have it.
 using Sightings = std::map<std::string, std::map<model::NodeId, Sighting>>;

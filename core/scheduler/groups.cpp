@@ -179,13 +179,16 @@ class SiteSurvey {
     return rows;
   }
 
-  // False for a project's folder that the task has found unwritten, or hasn't been let at yet.
+  // False for a project's folder that the task has found unwritten, or hasn't been let at yet, or
+  // that a promotion has left behind with the task.
   bool may_have_written(const Task& task, const std::string& volume) const {
     const auto is_observed = [&](const model::Mount& mount) {
       return mount.source == volume && model::is_observed(mount);
     };
+    const auto home = task.wanted() ? std::nullopt : volume_node_of(view_, task);
     if (task.desired == model::TaskState::ready ||
-        (!task.wanted() && task.status.state < model::TaskState::ready))
+        (!task.wanted() && task.status.state < model::TaskState::ready) ||
+        (home && home->node && home->node->id != task.node))
       return std::ranges::none_of(view_.spec_of(task)->task.container.mounts, is_observed);
     return !model::is_unwritten(task.status, volume);
   }

@@ -31,7 +31,8 @@ std::optional<data::Sighting> sight_volume(const Context& context, const std::st
       volume->scope == "global" ? model::Storage::shared : model::Storage::local;
   const model::Storage storage =
       model::storage_of({volume->driver, volume->options}, volume->labels, of_driver);
-  return storage == model::Storage::local ? data::Sighting::files : data::Sighting::share;
+  if (storage != model::Storage::local) return data::Sighting::share;
+  return volume->data.id ? data::Sighting::marked : data::Sighting::files;
 }
 
 std::optional<data::Sighting> sight_path(const Result<agent::PathKind>& kind) {

@@ -69,7 +69,7 @@ def test_a_volume_on_a_device_is_saved_on_each_node_and_ties_its_replica(tidy_cl
 
 def test_the_volume_on_a_drained_node_is_saved_until_it_is_removed(repository):
     """Fault 3: once its replica had moved on, a complete backup lacked it."""
-    left, stayed = start_service("web", f"{PAUSE} --replicas 2 --replicas-max-per-node 1 --mount source=data,target=/data", tasks=2)
+    left, stayed = start_service("web", f"{PAUSE} --label skep.volumes=move --replicas 2 --replicas-max-per-node 1 --mount source=data,target=/data", tasks=2)
     for node, text in (left, "left"), (stayed, "stayed"):
         (path_of("data", node.number) / "file").write_text(text)
     node1.set_availability(left, "drain")
