@@ -1,7 +1,7 @@
 // Internal to compose/: decides which volume has each path that a Compose file mounts from its project.
 //
 // On one machine, `./data` and `./data/db` are one tree. So if either is written to, both are in one volume:
-// that of the outermost path, the *top*, of which the other is a *part*.
+// the outermost path is called the *top* and names the volume, and a path inside it is a *part*.
 //
 // Data never changes its volume. So a path whose volume exists is a top, and so is such a path above it,
 // even if the file no longer mounts that. If `./data` is added after `./data/db` has got its own volume, that

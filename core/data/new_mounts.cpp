@@ -60,7 +60,7 @@ bool asks_anew(const ServiceSpec* before, const model::Mount& mount) {
          (mount.volume->driver || mount.volume->labels.contains(model::kStackLabel));
 }
 
-// The name of the data that the first replica has at `mount`; empty if there is none to look for.
+// The volume or path that `mount` gives to the first replica. Empty if there is none to look for.
 std::string first_name_at(const ServiceSpec& spec, const model::Mount& mount) {
   const bool is_bind =
       mount.type == model::MountType::bind && !model::is_machine_path(mount.source);

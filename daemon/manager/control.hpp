@@ -101,7 +101,7 @@ struct Membership {
   std::vector<Manager> managers;  // known managers
   std::string network_error{};    // errors from probes or the session; empty: none
   uint16_t metrics_port = 0;      // the cluster's setting; 0: none, or not known yet
-  std::string metrics_digest{};   // of that port's token; empty: none, or not known yet
+  std::string metrics_digest{};   // the metrics token's hash; empty: none, or not known yet
 };
 
 struct InitRequest {

@@ -34,7 +34,7 @@ struct MembershipFile {
   std::map<std::string, std::string> interfaces;
   std::chrono::milliseconds spread{};  // paces the node's dials (core/dispatcher/timing.hpp)
   uint16_t metrics_port = 0;     // the cluster's setting, for a start without a manager; 0: none
-  std::string metrics_digest{};  // of that port's token; empty: there is none
+  std::string metrics_digest{};  // the hash of the metrics token; empty: no token
   // The managers that this node has replaced, by a restore or by `--force-new-cluster`.
   std::vector<agent::ManagerAddress> former_managers{};
 };

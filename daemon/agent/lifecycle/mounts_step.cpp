@@ -95,7 +95,7 @@ class MountsStep final : public ContainerStep {
   }
 
  private:
-  // What the last task hasn't written to is made anew, so that it gets the files of this task's image.
+  // Recreates the volumes that the last task didn't write to, so that they get this image's files.
   asio::awaitable<Status> renew_unwritten_volumes() {
     if (!container_.config.observes_volumes) co_return Status();
     SKEP_CO_TRY(co_await discard_unwritten_volumes(container_));

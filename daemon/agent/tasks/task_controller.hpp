@@ -103,8 +103,8 @@ class TaskController final : private ContainerOwner {
   bool has_lost_a_volume() const;
   // Whether this task must postpone its setup because the task that it replaces may still need the
   // same resource: a fixed IP address, a volume that may be limited to one node at a time, or a
-  // folder that this task may edit or make anew. True
-  // only while the desired state is READY. Such a task reports READY as soon as it has its image,
+  // folder that this task may edit or recreate.
+  // True only while the desired state is READY. Such a task reports READY as soon as it has its image,
   // and does the rest of its setup when told to run. So does a sidecar, whose owner may be replaced
   // meanwhile.
   bool must_yield_to_predecessor() const;

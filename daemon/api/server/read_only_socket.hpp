@@ -3,7 +3,7 @@
 // It shares one socket with the services that have the label skep.api=read, so it has the role `read`.
 // A connection's container is found by the cgroup of the process that has connected. If that fails, the
 // role is all that it gets. Otherwise it also sees the environments of this node's containers, and its
-// refusals are kept for `skep status`: a program that used to write through `:ro` may fail in silence.
+// refusals are kept for `skep status`: a program may not report that its writes are refused.
 //
 // The rules: docs/reference/access.md#the-socket-in-a-task
 // SPDX-License-Identifier: Apache-2.0
