@@ -95,8 +95,15 @@ Status print_objects(const std::vector<Json>& objects, const std::optional<std::
   }
   SKEP_TRY_ASSIGN(const Format layout, Format::parse(*format));
   for (const Json& object : objects) {
-    SKEP_TRY_ASSIGN(const std::string line, layout.print(object));
-    put(line + "\n");
+    Result<std::string> line = layout.print(object);
+    if (!line && object.contains("Id")) {
+      // Docker's templates also read Go's struct, in which that field is ID.
+      Json in_go = object;
+      in_go["ID"] = object["Id"];
+      line = layout.print(in_go);
+    }
+    SKEP_TRY(line);
+    put(*line + "\n");
   }
   return {};
 }

@@ -47,6 +47,13 @@ TEST_CASE("exec fails if its command has no exit code") {
         "the connection ended before the command did; the command may still be running\nexit 1\n");
 }
 
+TEST_CASE("a template reads a container's id by its name in Go too") {
+  FakeDaemon daemon;
+  daemon.answer("GET /containers/web/json", 200, R"({"Id":"c1"})");
+  CHECK(run_skep(daemon, "inspect -f {{.ID}},{{.Id}} web") == "c1,c1\n");
+  CHECK(run_skep(daemon, "inspect -f '{{json .}}' web") == "{\"Id\":\"c1\"}\n");
+}
+
 TEST_CASE("a template reads an event's fields by their names in Go") {
   FakeDaemon daemon;
   const std::string of_node = R"({"Type":"node","scope":"swarm","time":3,"timeNano":3000000004})";
