@@ -134,7 +134,8 @@ Result<model::Redactor> passwords_around(const Daemon& daemon, const Json& task,
 
 Result<std::string> last_output(const Daemon& daemon, const Json& task,
                                 const RequestOptions& options) {
-  const std::string path = "/tasks/" + text_at(task, "/ID") + "/logs?stdout=1&stderr=1&tail=5";
+  const std::string path =
+      "/tasks/" + text_at(task, "/ID") + "/logs?stdout=1&stderr=1&tail=5&hide-secrets=1";
   SKEP_TRY_ASSIGN(const Response response, daemon.call(Method::get, path, {}, options));
   SKEP_TRY_ASSIGN(const model::Redactor passwords, passwords_around(daemon, task, options));
   if (flag_at(task, "/Spec/ContainerSpec/TTY")) return passwords(response.body);

@@ -75,7 +75,8 @@ void arrange(std::vector<TaskLine>& lines, HistoryMark mark);
 // The values of the task's environment and the passwords of its stack, as far as the user sees those.
 Result<model::Redactor> passwords_around(const Daemon& daemon, const Json& task,
                                          const RequestOptions& options);
-// Fetches the last five lines of a task's log, from both stdout and stderr. `task` is as the API has it.
+// Fetches the last five lines of a task's log, from both stdout and stderr, without its passwords and secrets.
+// `task` is as the API has it.
 Result<std::string> last_output(const Daemon& daemon, const Json& task,
                                 const RequestOptions& options = {});
 

@@ -22,6 +22,7 @@
 
 #include "core/base/printable.hpp"
 #include "core/base/text.hpp"
+#include "core/rules/redaction.hpp"
 #include "core/rules/system_objects.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/lookup.hpp"
@@ -41,8 +42,9 @@ constexpr size_t kLogProblemsBytesMax = 4 << 10;      // of the error that lists
 
 struct LogSubject {
   model::ServiceId service;
-  model::TaskId task;   // none: all of its tasks
-  bool former = false;  // also those that have left its history
+  model::TaskId task;          // none: all of its tasks
+  bool former = false;         // also those that have left its history
+  bool hides_secrets = false;  // those that the one task mounts
 };
 
 // A summary of the requested tasks on one node, counting only those that may have written a log.
@@ -82,6 +84,18 @@ LogSurvey survey_logs(const store::View& store, const LogSubject& subject, model
     survey.is_over = only->ended() || !only->wanted();
   }
   return survey;
+}
+
+model::Redactor secrets_of(const store::View& store, model::TaskId id) {
+  model::Redactor secrets;
+  const store::Row<model::Task> task = store.task(id);
+  const store::Row<model::ServiceSpec> spec = task ? store.spec_of(*task) : nullptr;
+  if (!spec) return secrets;
+  for (const model::FileReference& file : spec->task.container.secrets) {
+    if (const auto secret = store.by_name<model::Secret>(file.name))
+      secrets.add_secret(secret->spec.data);
+  }
+  return secrets;
 }
 
 asio::awaitable<Status> failed_source(Status failure) {
@@ -150,6 +164,7 @@ class ServiceLogFeed final : public LogFeed {
   agent::LogQuery query_;  // for the next new node
   const LogFormat format_;
   LogSurvey survey_;
+  std::optional<model::Redactor> secrets_;
   std::map<model::NodeId, NodeProgress> nodes_;
   size_t spare_window_bytes_ = 2 * transport::Tunnel::kWindowBytes;
   bool begun_ = false;
@@ -163,6 +178,7 @@ asio::awaitable<Status> ServiceLogFeed::survey() {
   LogSurvey found;
   const auto look = [&, now = context_.options.now()] {
     found = survey_logs(*store, subject_, now);
+    if (subject_.hides_secrets && !secrets_) secrets_ = secrets_of(*store, subject_.task);
     return Status();
   };
   SKEP_CO_TRY(co_await read.run(look));
@@ -295,6 +311,7 @@ void ServiceLogFeed::print(TaskLine line, std::string* bytes) {
     line.time = context_.options.now();
     line.text = "skep: the logs are incomplete: " + text;
   }
+  if (secrets_) line.text = (*secrets_)(line.text);
   // Add a newline if the text lacks one. Otherwise another task's output could continue the same
   // line, but Docker's CLI needs each task's prefix at the start of a line.
   if (!line.text.ends_with('\n')) line.text += '\n';
@@ -340,7 +357,9 @@ Answer send_task_logs(Context& context, const Request& request, Exchange& exchan
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   SKEP_CO_TRY_ASSIGN(const store::Row<model::Task> task,
                      find_task(*store, request.parameter("id")));
-  const LogSubject subject{task->service, task->id};
+  // The role `read` could check guesses of a secret, by having the program log them.
+  const bool hides = request.query_flag("hide-secrets") && request.principal.role != Role::read;
+  const LogSubject subject{.service = task->service, .task = task->id, .hides_secrets = hides};
   co_return co_await send_cluster_logs(context, request, exchange, subject, store->spec_of(*task));
 }
 

@@ -196,6 +196,18 @@ def test_an_administrator_reads_it_back_whole(planted):
     assert "update service" not in deploy(services(OLD), "--dry-run")
 
 
+def test_a_failed_deploy_does_not_quote_a_secret_that_the_program_has_printed():
+    node1.skep("secret create told -", input=f"key{MARKER}\n")
+    loud = {"image": BUSYBOX, "command": ["sh", "-c", "echo bad key $$(cat /run/secrets/told); exit 1"], "secrets": ["told"]}
+    file = json.dumps({"services": {"loud": loud}, "secrets": {"told": {"external": True}}})
+    shown = {"deploy": node1.skep("stack deploy --no-rollback -c - told", input=file, stderr=STDOUT, fails="")}
+    shown["ps"] = node1.skep("service ps told_loud", stderr=STDOUT)
+    assert MARKER in node1.skep("service logs told_loud")
+    node1.skep("stack rm told")
+    assert_hidden(shown)
+    assert all("  bad key ***" in text for text in shown.values())
+
+
 def test_no_deploy_prints_it_and_no_log_or_notification_has_it(planted):
     """What an administrator's changes print ends up in the log of a CI job."""
     shown = dict(planted[1])
