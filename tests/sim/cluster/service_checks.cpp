@@ -297,29 +297,54 @@ bool are_constrained_apart(const store::View& view, const model::Task& one,
          constraints(one) != constraints(other);
 }
 
+// The nodes on which the replicas that pass `counts` share `volume` with `task`, or are about to.
+std::set<model::NodeId> nodes_of_sharers(const store::View& view, const model::Task& task,
+                                         const std::string& volume, const auto& counts) {
+  std::set<model::NodeId> nodes;
+  view.each_task([&](const TaskRow& other) {
+    if (other->id == task.id || !other->wanted() || !shares(view, other->service_name, volume) ||
+        are_constrained_apart(view, task, *other) || !counts(*other))
+      return;
+    if (const data::ClaimRow claim = view.get(model::claim_id(*other, volume)))
+      nodes.insert(data::place_of(view, *claim).node);
+    if (other->node && !other->ended()) nodes.insert(other->node);
+  });
+  return nodes;
+}
+
+// Whether replicas of the task's service, present or former, have data under this name on several nodes.
+bool has_run_apart(const store::View& view, const model::Task& task, const std::string& volume) {
+  std::set<model::NodeId> nodes;
+  for (const data::ClaimRow& claim : view.tagged<model::VolumeClaim>(store::claim_tag(volume))) {
+    if (claim->service == task.service_name) nodes.insert(data::place_of(view, *claim).node);
+  }
+  return nodes.size() > 1;
+}
+
+// With the label `share`, a task must be with all that share its volume. Without it, they may have run apart. A task
+// then stays with its own data; or else joins its service's other replicas; or else joins any that have the volume.
+bool is_with_its_volume(const Decision& decision, const model::Task& task,
+                        const std::string& volume) {
+  const store::View& view = decision.after;
+  const std::set<model::NodeId> here = {task.node};
+  const auto all = nodes_of_sharers(view, task, volume, [](const model::Task&) { return true; });
+  if (model::insists_on_sharing(*view.spec_of(decision.service))) return all.empty() || all == here;
+  if (const data::ClaimRow own = decision.before.get(model::claim_id(task, volume)))
+    return data::place_of(view, *own).node == task.node;
+  if (has_run_apart(view, task, volume)) return true;  // a further replica gets its own data
+  const auto siblings = nodes_of_sharers(
+      view, task, volume, [&](const model::Task& other) { return other.service == task.service; });
+  return siblings.empty() ? all.empty() || all.contains(task.node) : siblings == here;
+}
+
 Status check_shared_volumes(const Decision& decision, const model::Task& task) {
   const store::View& view = decision.after;
   const TaskRow before = decision.before.task(task.id);
   if (!task.node || (before && before->node)) return {};
   for (const std::string& volume : model::shareable_volumes(*view.spec_of(task))) {
-    if (store::volume_named(view, volume) || !shares(view, task.service_name, volume)) continue;
-    // Once replicas have run apart, the name has data on several nodes. Only a label insists on one of them.
-    const data::ClaimRow own = decision.before.get(model::claim_id(task, volume));
-    const std::vector<data::DataRow> rows = data::with_files(decision.before, volume);
-    const auto is_here = [&](const data::DataRow& row) { return row->node == task.node; };
-    const bool has_run_apart = own ? data::place_of(view, *own).node == task.node
-                                   : rows.size() > 1 && std::ranges::any_of(rows, is_here);
-    if (has_run_apart && !model::insists_on_sharing(*view.spec_of(decision.service))) continue;
-    bool is_apart = false;
-    view.each_task([&](const TaskRow& other) {
-      if (!other->wanted() || !shares(view, other->service_name, volume) ||
-          are_constrained_apart(view, task, *other))
-        return;
-      const store::Row<model::VolumeClaim> claim = view.get(model::claim_id(*other, volume));
-      is_apart |= claim && data::place_of(view, *claim).node != task.node;
-      is_apart |= other->node && !other->ended() && other->node != task.node;
-    });
-    if (is_apart) return broken(short_name(task) + " is placed away from volume " + volume);
+    if (!store::volume_named(view, volume) && shares(view, task.service_name, volume) &&
+        !is_with_its_volume(decision, task, volume))
+      return broken(short_name(task) + " is placed away from volume " + volume);
   }
   return {};
 }

@@ -71,14 +71,16 @@ bool Ledger::is_heard(const Machines::Container& container) const {
 
 // --- replicas
 
-// Nullopt where semantics.md#local-volumes ties no replica to its data: in a global service, with the label
-// skep.volumes=move, and for a volume that is named after its node.
+// Nullopt where semantics.md#local-volumes ties no replica to its data: in a global service and its one-off
+// commands, with the label skep.volumes=move, and for a volume that is named after its node.
 std::optional<Ledger::Use> Ledger::use_of(const Machines::Container& container,
                                           const model::Mount& mount, const Place& place) const {
   const model::ServiceSpec& spec = *container.spec;
   if (!place.node) return Use{.target = place.name};
-  if (model::is_global(spec.mode) || model::volume_policy(spec) == model::VolumePolicy::move ||
-      mount.target == "/by-node")
+  const store::Row<model::Service> attended =
+      view().service_by_name(model::label_value(spec.labels, model::kAttendedLabel));
+  if (model::is_global(attended ? view().spec_of(*attended)->mode : spec.mode) ||
+      model::volume_policy(spec) == model::VolumePolicy::move || mount.target == "/by-node")
     return std::nullopt;
   if (model::shares_volumes(spec) && mount.is_volume() && !mount.source.empty() &&
       mount.target != "/by-slot")
