@@ -10,6 +10,7 @@
 #include "core/rules/features.hpp"
 #include "core/rules/mounts.hpp"
 #include "core/rules/project_folders.hpp"
+#include "core/rules/ties.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::data {
@@ -29,7 +30,12 @@ bool is_claimed(const store::View& view, DataId id) {
 bool is_needless(const store::View& view, const Data& row) {
   const auto has_holder = [&](const auto& copy) { return holder_of(view, copy) != nullptr; };
   if (std::ranges::any_of(row.copies, has_holder) || is_claimed(view, row.id)) return false;
-  return row.is_removed() || (!view.node(row.node) && (row.unwritten || !is_guarded(view, row)));
+  const auto is_read = [&] {
+    const std::string tag = store::tie_tag({model::Tie::Kind::reading, row.name});
+    return !view.tagged_ids(store::Kind::service, tag).empty();
+  };
+  return row.is_removed() ||
+         (!view.node(row.node) && (row.unwritten ? !is_read() : !is_guarded(view, row)));
 }
 
 // A node that is only down still has data that was given up. Once no replica will come for it, it is a spare.
@@ -346,6 +352,8 @@ Status note_files(store::Draft& draft, const model::VolumeNews& news, model::IdS
   row.state = State::live;
   row.filled |= news.kind != Kind::made;
   row.unwritten &= news.kind == Kind::made;
+  if (model::names_a_bind(row.name))
+    row.unwritten = news.kind == Kind::made && told.unwritten && (!stored || stored->unwritten);
   if (row.owner.empty() && model::is_mounted_only_by(row, told.owner)) row.owner = told.owner;
   if (row.mounts.empty()) row.mounts = told.mounts;
   if (copied && news.kind != Kind::made) drop_copy(draft, copied->id, told.node);

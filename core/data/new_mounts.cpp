@@ -9,6 +9,7 @@
 #include <array>
 
 #include "core/base/text.hpp"
+#include "core/data/bound_paths.hpp"
 #include "core/data/changes.hpp"
 #include "core/data/elsewhere.hpp"
 #include "core/data/owners.hpp"
@@ -88,6 +89,34 @@ tl::unexpected<Error> ask_for_node(const store::View& view, const std::string& n
                   "the constraint node.hostname==NODE, or add the label skep.volumes=pin "
                   "if each replica is to have its own",
                   model::names_a_bind(name) ? name : "volume " + name, node_names(view, nodes)));
+}
+
+// The volumes and writable binds that `spec` adds, and of which the managers know no data.
+std::set<std::string> unknown_data(const store::View& view, const ServiceSpec* before,
+                                   const ServiceSpec& spec) {
+  std::set<std::string> may_be_data;
+  for (const model::Mount& mount : spec.task.container.mounts) {
+    if (mount.is_volume() || !mount.read_only) may_be_data.insert(first_name_at(spec, mount));
+  }
+  const auto is_only_read = [](const DataRow& row) {
+    return row->unwritten && model::names_a_bind(row->name);
+  };
+  std::set<std::string> names = added_names(before, spec);
+  std::erase_if(names, [&](const std::string& name) {
+    return !may_be_data.contains(name) || !std::ranges::all_of(named(view, name), is_only_read) ||
+           store::volume_named(view, name);
+  });
+  return names;
+}
+
+std::set<model::NodeId> nodes_with_files(const Sightings& seen, const std::string& path) {
+  std::set<model::NodeId> nodes;
+  const auto found = seen.find(path);
+  if (found == seen.end()) return nodes;
+  for (const auto& [node, sighting] : found->second) {
+    if (sighting != Sighting::empty_folder) nodes.insert(node);
+  }
+  return nodes;
 }
 
 // The nodes on which `name` is to get a row. A path that all suitable nodes have is a part of the machines.
@@ -173,6 +202,40 @@ Status check_binds_are_with(const store::View& view, const ServiceSpec& spec,
   return {};
 }
 
+// Fails if the files of a path that the service newly reads are only where its tasks can't run.
+Status check_read_paths(const store::View& view, const ServiceSpec& spec,
+                        const std::set<std::string>& names) {
+  for (const std::string& path : read_paths(spec)) {
+    if (!names.contains(path)) continue;
+    std::set<model::NodeId> nodes = holders_of_path(view, {model::Tie::Kind::reading, path});
+    if (nodes.empty()) continue;
+    const std::string holders = node_names(view, {nodes.begin(), nodes.end()});
+    const scheduler::PlacementGroup group = scheduler::group_of(view, spec);
+    const std::optional<scheduler::VolumeNode> held = scheduler::site_of(view, group).data;
+    const PathHolders others = nodes_for_binds(view, spec);
+    std::erase_if(nodes, [&](model::NodeId id) {
+      const store::Row<model::Node> node = view.node(id);
+      const auto lacks = [&](const auto& other) { return !other.second.contains(id); };
+      return !node || !model::satisfies_constraints(*node, spec.task) || !group.allows(*node) ||
+             (held && held->node != node) || std::ranges::any_of(others, lacks);
+    });
+    const auto is_kept_away = [&](const DataRow& own) {
+      return !nodes.contains(own->heir ? own->heir : own->node) &&
+             std::ranges::any_of(claims_on(view, own->id), [&](const ClaimRow& claim) {
+               return claim->service == spec.name && is_current(view, *claim);
+             });
+    };
+    if (!nodes.empty() && std::ranges::none_of(mounted_by(view, spec.name), is_kept_away)) continue;
+    return fail(
+        ErrorKind::conflict,
+        fmt::format("{} has files only on {}, but the service's constraints or its other data keep "
+                    "it from there; copy the files to its node, or add the label skep.volumes=pin "
+                    "to read what that node has",
+                    path, holders.empty() ? "a node that was removed" : holders));
+  }
+  return {};
+}
+
 // Fails if the tasks would wait for ever for the data of `names`.
 Status check_reachable(const store::View& view, const ServiceSpec& spec,
                        const std::set<std::string>& names) {
@@ -239,22 +302,15 @@ bool concerns_data(const ServiceSpec* before, const ServiceSpec& spec) {
   const bool is_scaled_up = before != nullptr && model::concurrent_tasks(*before) <= 1 &&
                             model::concurrent_tasks(spec) > 1;
   return !added_names(is_scaled_up ? nullptr : before, spec).empty() ||
-         model::insists_on_sharing(spec) ||
+         model::insists_on_sharing(spec) || !read_paths(spec).empty() ||
          (before && (model::shares_volumes(*before) != model::shares_volumes(spec) ||
                      constraints_of(*before) != constraints_of(spec)));
 }
 
 std::set<std::string> names_to_seek(const store::View& view, const ServiceSpec* before,
                                     const ServiceSpec& spec) {
-  std::set<std::string> may_be_data;
-  for (const model::Mount& mount : spec.task.container.mounts) {
-    if (mount.is_volume() || !mount.read_only) may_be_data.insert(first_name_at(spec, mount));
-  }
-  std::set<std::string> names = added_names(before, spec);
-  std::erase_if(names, [&](const std::string& name) {
-    return !may_be_data.contains(name) || !named(view, name).empty() ||
-           store::volume_named(view, name);
-  });
+  std::set<std::string> names = unknown_data(view, before, spec);
+  names.merge(read_paths(spec));
   return names;
 }
 
@@ -292,7 +348,7 @@ Result<std::vector<model::VolumeNews>> admit_mounts(store::Draft& after, const S
     return check_replicas(after, before, spec).map([&] { return news; });
   if (before && constraints_of(*before) != constraints_of(spec))
     SKEP_TRY(check_not_ruled_out(after, *before, spec));
-  for (const std::string& name : names_to_seek(after, before, spec)) {
+  for (const std::string& name : unknown_data(after, before, spec)) {
     const auto found = seen.find(name);
     if (found == seen.end()) continue;
     SKEP_TRY_ASSIGN(const std::vector<model::NodeId> nodes,
@@ -304,9 +360,16 @@ Result<std::vector<model::VolumeNews>> admit_mounts(store::Draft& after, const S
       SKEP_TRY(note(after, news.back(), ids, {}));
     }
   }
+  for (const std::string& path : read_paths(spec)) {
+    for (model::VolumeNews& one : news_of_read_path(after, path, nodes_with_files(seen, path))) {
+      SKEP_TRY(note(after, one, ids, {}));
+      news.push_back(std::move(one));
+    }
+  }
   SKEP_TRY(check_replicas(after, before, spec));
   if (!names.empty() && !model::insists_on_sharing(spec))
     SKEP_TRY(check_reachable(after, spec, names));
+  SKEP_TRY(check_read_paths(after, spec, names));
   return news;
 }
 

@@ -35,7 +35,7 @@ std::string first_name_at(const model::ServiceSpec& spec, const model::Mount& mo
 bool concerns_data(const model::ServiceSpec* before, const model::ServiceSpec& spec);
 // The volumes and binds that `spec` adds to `before`, which may be null.
 std::set<std::string> added_names(const model::ServiceSpec* before, const model::ServiceSpec& spec);
-// Those of them that the managers know nothing of, without paths that are only read.
+// Those of them that the managers know nothing of, and all paths that it only reads.
 std::set<std::string> names_to_seek(const store::View& view, const model::ServiceSpec* before,
                                     const model::ServiceSpec& spec);
 

@@ -3,16 +3,17 @@
 #include "core/data/replicas.hpp"
 
 #include <algorithm>
-#include <array>
 
 #include "core/base/text.hpp"
 #include "core/data/new_mounts.hpp"
 #include "core/data/owners.hpp"
+#include "core/rules/constraint.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/mounts.hpp"
 #include "core/rules/project_folders.hpp"
 #include "core/scheduler/groups.hpp"
 #include "core/store/tags.hpp"
+#include "core/store/volumes.hpp"
 #include "core/templates/template.hpp"
 
 namespace skep::data {
@@ -96,22 +97,111 @@ Status check_preference(const store::View& view, const ServiceSpec* before,
   return {};
 }
 
+// Fails if replicas that stay on different nodes are now to see the same files in a mount, because that is new, or
+// the label skep.volumes is gone.
+Status check_can_meet(const store::View& view, const ServiceSpec* before, const ServiceSpec& spec) {
+  if (!model::shares_volumes(spec) || !are_replicas_apart(view, spec)) return {};
+  const std::set<std::string> names =
+      added_names(before && model::shares_volumes(*before) ? before : nullptr, spec);
+  for (const model::Mount& mount : spec.task.container.mounts) {
+    const std::string name = model::data_name(mount.source);
+    const bool is_data = mount.type == model::MountType::bind
+                             ? !mount.read_only
+                             : may_be_local(view, mount) && !store::volume_named(view, name) &&
+                                   !(mount.read_only && model::is_observed(mount));
+    const auto is_own = [&](const DataRow& row) {
+      return std::ranges::count(row->mounts, spec.name, &model::ServiceMount::service) > 0;
+    };
+    // Under a name that they have on several nodes already, each stays with its own.
+    if (!is_data || !names.contains(name) || is_known_as_share(view, name) ||
+        std::ranges::count_if(with_files(view, name), is_own) > 1)
+      continue;
+    return fail(ErrorKind::conflict,
+                "its replicas have their own data on different nodes, so they can't share " +
+                    mount.target +
+                    "; use a network share there, or add the label skep.volumes=pin if each is to "
+                    "have its own");
+  }
+  return {};
+}
+
+// Whether a second replica of the service has used the data, as before the service was stopped.
+bool has_had_several(const store::View& view, const ServiceSpec& spec, const model::Data& row) {
+  return std::ranges::any_of(claims_on(view, row.id), [&](const ClaimRow& claim) {
+    return claim->service == spec.name && claim->slot > 1;
+  });
+}
+
+bool differs_by_replica(const model::Mount& mount) {
+  if (!mount.volume) return false;
+  const auto is_template = [](const auto& option) { return templates::is_template(option.second); };
+  return templates::is_template(mount.volume->subpath) ||
+         (mount.volume->driver && std::ranges::any_of(mount.volume->driver->options, is_template));
+}
+
 // A new database has no files yet by which its node could know it, so the paths of the usual images decide.
 Status check_no_new_database(const store::View& view, const ServiceSpec* before,
                              const ServiceSpec& spec) {
-  constexpr std::array kDatabasePaths = {
-      "/var/lib/mysql", "/var/lib/postgresql", "/var/lib/postgresql/data",     "/data/db",
-      "/consul/data",   "/var/lib/cassandra",  "/usr/share/elasticsearch/data"};
-  if (model::concurrent_tasks(spec) <= 1 || model::runs_apart(spec) ||
-      spec.labels.contains(std::string(model::kVolumesLabel)))
-    return {};
+  constexpr char kDatabasePaths[] =
+      "/var/lib/mysql /var/lib/postgresql /var/lib/postgresql/data /data/db /consul/data "
+      "/var/lib/cassandra /usr/share/elasticsearch/data /bitnami/mariadb /bitnami/mysql "
+      "/bitnami/postgresql";
+  if (model::concurrent_tasks(spec) <= 1 || model::insists_on_sharing(spec)) return {};
   const std::set<std::string> names =
       added_names(before && model::concurrent_tasks(*before) > 1 ? before : nullptr, spec);
   for (const model::Mount& mount : spec.task.container.mounts) {
     const std::string name = model::data_name(mount.source);
-    if (!mount.read_only && names.contains(name) && with_files(view, name).empty() &&
-        std::ranges::count(kDatabasePaths, model::clean_path(mount.target)) > 0)
+    if (mount.read_only || !names.contains(name) ||
+        !model::is_among(model::clean_path(mount.target), kDatabasePaths))
+      continue;
+    // A share has the same files on every node, so it doesn't help to part the replicas.
+    const bool is_share =
+        is_known_as_share(view, name) ||
+        (mount.volume && mount.volume->driver &&
+         storage_of(view, *mount.volume->driver, mount.volume->labels) == model::Storage::shared);
+    if (is_share && !differs_by_replica(mount)) {
+      return fail(
+          ErrorKind::conflict,
+          mount.target +
+              " has a database, whose files can't serve several replicas, and all would get "
+              "the same ones from its share; keep one replica, or use a local volume with "
+              "the label skep.volumes=pin; skep.volumes=share lets all write to the same "
+              "files");
+    }
+    const std::vector<DataRow> rows = with_files(view, name);
+    if (!is_share && model::shares_volumes(spec) &&
+        (rows.empty() || (rows.size() == 1 && !has_had_several(view, spec, *rows.front()))))
       return fail(replicated_database(mount.target));
+  }
+  return {};
+}
+
+// Fails if a new mount keeps more replicas together than any node has room for, although each would fit somewhere.
+Status check_room(const store::View& view, const ServiceSpec* before, const ServiceSpec& spec) {
+  const uint64_t tasks = model::concurrent_tasks(spec);
+  if (tasks <= 1 || !spec.task.reservations) return {};
+  const auto some_node_fits = [&](uint64_t count) {
+    const auto fits = [&](int64_t each, int64_t total) {
+      return each <= total / static_cast<int64_t>(count);
+    };
+    return view.first<model::Node>([&](const model::Node& node) {
+      const model::Resources& total = node.description.resources;
+      return model::satisfies_constraints(node, spec.task) &&
+             fits(spec.task.reservations->nano_cpus, total.nano_cpus) &&
+             fits(spec.task.reservations->memory_bytes, total.memory_bytes);
+    }) != nullptr;
+  };
+  if (some_node_fits(tasks) || !some_node_fits(1)) return {};
+  const std::set<std::string> names =
+      added_names(before && model::concurrent_tasks(*before) > 1 ? before : nullptr, spec);
+  const scheduler::PlacementGroup group = scheduler::group_of(view, spec);
+  for (const auto& [tie, users] : group.ties) {
+    if (!tie.is_data() || !names.contains(tie.name)) continue;
+    return fail(ErrorKind::conflict,
+                "its replicas must run on one node, because they " + model::describe(tie) +
+                    ", but no node has room for all their reservations; mount a path :ro if "
+                    "nothing writes to it, or add the label skep.volumes=pin if each node is to "
+                    "have its own files");
   }
   return {};
 }
@@ -142,7 +232,9 @@ Status check_replicas(const store::View& view, const ServiceSpec* before, const 
     return fail(ErrorKind::conflict,
                 "skep.volumes=share keeps its replicas on one node, but a limit for each node or a "
                 "host-mode port allows fewer there; remove one of the two");
+  SKEP_TRY(check_can_meet(view, before, spec));
   SKEP_TRY(check_no_new_database(view, before, spec));
+  SKEP_TRY(check_room(view, before, spec));
   return check_preference(view, before, spec);
 }
 
@@ -156,13 +248,9 @@ std::vector<DataRow> data_of_only_replica(const store::View& view, const Service
   std::erase_if(rows, [&](const DataRow& row) {
     const auto own = std::ranges::find(row->mounts, spec.name, &model::ServiceMount::service);
     const model::Mount* mount = mount_in(spec, *own);
-    const auto is_of_other_replica = [&](const ClaimRow& claim) {
-      return claim->service == spec.name && claim->slot > 1;
-    };
-    // A service that was stopped has had several before.
     if (row->state != model::Data::State::live || is_lost(view, *row) || row->unwritten ||
         row->shared || row->reported_shared || with_files(view, row->name).size() > 1 ||
-        own->slot > 1 || std::ranges::any_of(claims_on(view, row->id), is_of_other_replica))
+        own->slot > 1 || has_had_several(view, spec, *row))
       return true;
     if (own->source.empty())
       return !model::observes_anonymous_volumes(spec) || !added_names(nullptr, spec).empty();

@@ -194,6 +194,26 @@ bool is_current(const store::View& view, const model::VolumeClaim& claim) {
   return std::ranges::count(slot_volumes(view, next), claim.volume) > 0;
 }
 
+bool are_replicas_apart(const store::View& view, const model::ServiceSpec& spec) {
+  const std::vector<DataRow> rows = mounted_by(view, spec.name);
+  if (std::ranges::all_of(rows, [&](const DataRow& row) { return row->node == rows[0]->node; }))
+    return false;
+  std::map<uint64_t, std::set<model::NodeId>> by_slot;
+  for (const DataRow& row : rows) {
+    for (const ClaimRow& claim : claims_on(view, row->id)) {
+      if (claim->service == spec.name && claim->slot <= model::concurrent_tasks(spec) &&
+          is_current(view, *claim))
+        by_slot[claim->slot].insert(row->heir ? row->heir : row->node);
+    }
+  }
+  // A replica with data on two nodes waits for a person, and says nothing about the others.
+  std::set<model::NodeId> nodes;
+  for (const auto& [slot, own] : by_slot) {
+    if (own.size() == 1) nodes.insert(*own.begin());
+  }
+  return nodes.size() > 1;
+}
+
 // --- by task
 
 std::vector<Data> declared_by(const store::View& view, const model::Task& task,

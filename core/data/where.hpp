@@ -76,6 +76,9 @@ DataRow only_prepared(const store::View& view, const std::string& name);
 // Whether the claim's slot would mount its volume now. False if the service was removed.
 bool is_current(const store::View& view, const model::VolumeClaim& claim);
 
+// Whether two replicas of the service have their data on different nodes, under whatever names.
+bool are_replicas_apart(const store::View& view, const model::ServiceSpec& spec);
+
 // --- by task
 
 // One row without an id, and with one mount, for each volume or bind in which `task` may keep data. They

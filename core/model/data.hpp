@@ -67,7 +67,8 @@ struct Data {
   bool shared = false;  // other nodes reach the same files under this name and driver
   // Its node says that it is shared. That frees the slots that ran there, and nothing else.
   bool reported_shared = false;
-  // It is a project's folder that holds only uploaded files, which any node can get again.
+  // It is a project's folder that holds only uploaded files, which any node can get again. Or it is a path that
+  // tasks only read (core/data/bound_paths.hpp).
   bool unwritten = false;
   bool filled = false;                         // an administrator has put files into it
   std::optional<VolumeDriverConfig> driver{};  // absent: whatever the node has, or else `local`

@@ -141,6 +141,9 @@ class Placement final : public Module {
 
   void on_data(const store::View&, const Change<model::Data>& change) override {
     const auto& [before, after] = change;
+    // Tasks may wait for a node with the files that they read.
+    if (const model::Data& row = before ? *before : *after; !before || !after)
+      retry_all_ |= row.unwritten && model::names_a_bind(row.name);
     if (!before) return;
     retry_all_ |= after ? before->node != after->node || before->heir != after->heir ||
                               before->copies != after->copies ||

@@ -15,6 +15,7 @@
 #include "core/rules/mounts.hpp"
 #include "core/rules/networks.hpp"
 #include "core/rules/task_templates.hpp"
+#include "core/rules/volume_devices.hpp"
 #include "core/templates/template.hpp"
 
 namespace skep::model {
@@ -30,7 +31,7 @@ constexpr std::string_view kProgramFolders[] = {
     "/usr/sbin/", "/usr/lib/", "/usr/local/bin/", "/usr/share/zoneinfo/"};
 constexpr std::string_view kMachineFiles =
     "/etc/hosts /etc/hostname /etc/resolv.conf /etc/machine-id /etc/passwd "
-    "/etc/group";
+    "/etc/group /etc/os-release /etc/ssl/certs /usr/src";
 
 // Expands the template in a volume's name. Returns "" if the name depends on the task's id or node,
 // and so differs between the tasks of one replica. expand_hostname() is used for its low limit on a
@@ -164,6 +165,18 @@ bool is_machine_path(const std::string& path) {
   return !is_data_path(clean) || is_scratch_path(clean) || is_among(clean, kMachineFiles) ||
          std::ranges::any_of(kProgramFolders,
                              [&](std::string_view top) { return (clean + "/").starts_with(top); });
+}
+
+bool is_machines_own(const std::string& path) {
+  // The folders above these count too, but not what lies beside them, such as /etc/letsencrypt.
+  constexpr char kOwn[] =
+      "/bin /boot /lib /lib64 /sbin /usr/bin /usr/lib /usr/libexec /usr/local/bin /usr/sbin "
+      "/etc/fstab /etc/group /etc/gshadow /etc/hostname /etc/hosts /etc/machine-id /etc/os-release "
+      "/etc/passwd /etc/pki /etc/resolv.conf /etc/shadow /etc/skep /etc/ssh /etc/ssl /etc/sudoers "
+      "/etc/systemd /opt/skep /root/.ssh /var/lib/containerd /var/lib/skep";
+  return std::ranges::any_of(split(kOwn, ' '), [&](const std::string& own) {
+    return is_in_folder(path, own) || is_in_folder(own, path);
+  });
 }
 
 bool is_data_bind(const Mount& mount) {

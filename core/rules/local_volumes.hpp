@@ -63,6 +63,9 @@ bool is_scratch_path(const std::string& path);
 // Whether the path is the machine's own, as /tmp, /var/log and /usr/bin are. It then counts as data only
 // under a label that says so.
 bool is_machine_path(const std::string& path);
+// Whether the path is, or contains, a part of a machine's own system. Each node has that, so nobody needs another
+// node's, and a restore mustn't put it in place of a new machine's.
+bool is_machines_own(const std::string& path);
 // Whether the mount is a writable bind of a path that may hold data.
 bool is_data_bind(const Mount& mount);
 // Returns the source paths of the binds that tie a slot to a node. Each is treated as a local volume

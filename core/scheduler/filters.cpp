@@ -9,6 +9,7 @@
 
 #include "core/allocator/networks.hpp"
 #include "core/base/text.hpp"
+#include "core/data/bound_paths.hpp"
 #include "core/model/codec/required_level.hpp"
 #include "core/rules/encryption.hpp"
 #include "core/rules/host_grants.hpp"
@@ -91,6 +92,18 @@ bool can_have_volumes(const Demand& demand, const Offer& offer) {
   const model::NodeId node = offer.load.node->id;
   return (!demand.volumes.only || demand.volumes.only == node) &&
          !demand.volumes.barred.contains(node);
+}
+
+// A path that the task binds, and whose files only other nodes have; or null.
+const std::string* missing_path(const Demand& demand, const Offer& offer) {
+  for (const auto& [path, nodes] : demand.binds) {
+    if (!nodes.contains(offer.load.node->id)) return &path;
+  }
+  return nullptr;
+}
+
+bool has_bound_files(const Demand& demand, const Offer& offer) {
+  return missing_path(demand, offer) == nullptr;
 }
 
 bool has_grants(const Demand& demand, const Offer& offer) {
@@ -201,12 +214,13 @@ constexpr Filter kFilters[] = {
     {&is_available, "{} not available for new tasks"},
     {&has_resources, "insufficient resources on {}"},
     {&has_no_waiting_driver, "a volume driver isn't ready on {}, see skep plugin ls there"},
-    {&has_volume_drivers, "missing plugin {driver} on {}"},
+    {&has_volume_drivers, "missing plugin {name} on {}"},
     {&meets_constraints, "scheduling constraints not satisfied on {}"},
+    {&has_bound_files, "no files in {name} on {}; if you have copied them there, deploy again"},
     {&has_platform, "unsupported platform on {}"},
     {&has_free_host_ports, "host-mode port already in use on {}"},
     {&is_below_limit, "max replicas per node limit exceed"},
-    {&has_network_drivers, "no {driver} network driver on {}"},
+    {&has_network_drivers, "no {name} network driver on {}"},
     {&has_balancer, "no load balancer for published ports on {}"},
     {&reads_spec, "skep is too old on {}"},
     {&has_devices, "no such CDI device on {}, see skep node inspect and /etc/cdi there"},
@@ -239,6 +253,7 @@ Demand demand_of(const store::View& view, const model::ServiceSpec& spec,
   if (spec.task.reservations) demand.reserved = *spec.task.reservations;
   demand.volume_drivers = model::foreign_volume_drivers(spec.task.container.mounts);
   demand.grants = model::grants_needed(spec.task.container);
+  demand.binds = data::nodes_for_binds(view, spec);
   constrain_by_ports(view, demand);
   if (!spec.task.placement) return demand;
   demand.copies_max = spec.task.placement->max_replicas_per_node;
@@ -266,9 +281,11 @@ bool Refusals::passes(const Demand& demand, const Offer& offer) {
     if (kFilters[row].passes(demand, offer)) continue;
     ++nodes_[row];
     if (kFilters[row].passes == &has_network_drivers)
-      drivers_[row].insert(*missing_network_driver(demand, offer));
+      lacking_[row].insert(*missing_network_driver(demand, offer));
     if (kFilters[row].passes == &has_volume_drivers)
-      drivers_[row].insert(*missing_volume_driver(demand, offer));
+      lacking_[row].insert(*missing_volume_driver(demand, offer));
+    if (kFilters[row].passes == &has_bound_files)
+      lacking_[row].insert(*missing_path(demand, offer));
     return false;
   }
   return true;
@@ -283,9 +300,9 @@ std::string Refusals::reasons() const {
     if (const size_t at = reason.find("{}"); at != std::string::npos) {
       reason.replace(at, 2, std::to_string(count) + (count == 1 ? " node" : " nodes"));
     }
-    if (const auto names = drivers_.find(row); names != drivers_.end())
+    if (const auto names = lacking_.find(row); names != lacking_.end())
       reason = model::replace_all(
-          reason, "{driver}", model::join({names->second.begin(), names->second.end()}, " or "));
+          reason, "{name}", model::join({names->second.begin(), names->second.end()}, " or "));
     model::append_item(reasons, "; ", reason);
   }
   return reasons;

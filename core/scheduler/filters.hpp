@@ -43,6 +43,7 @@ struct Demand {
   std::set<model::NodeId> cut_off{};  // of cut_off_nodes(); demand_of() leaves it empty
   VolumeFit volumes{};                // of the task being placed; demand_of() leaves it empty too
   size_t weight = 1;
+  std::map<std::string, std::set<model::NodeId>> binds{};  // see data::nodes_for_binds()
 };
 
 // Collects a spec's requirements for a node. `spec` is view.spec(key), and must outlive the result.
@@ -78,7 +79,7 @@ class Refusals {
 
  private:
   std::map<size_t, size_t> nodes_;                   // the count of refusing nodes, by filter index
-  std::map<size_t, std::set<std::string>> drivers_;  // those that nodes lack, by filter index
+  std::map<size_t, std::set<std::string>> lacking_;  // drivers and paths, by filter index
 };
 
 }  // namespace skep::scheduler

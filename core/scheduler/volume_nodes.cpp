@@ -205,6 +205,13 @@ std::string wait_reason(const store::View& view, const VolumeNode& volume_node,
            "; remove it on one node and move the other there (skep volume move --node), or keep "
            "both with the label skep.volumes=pin";
   }
+  // No move can join the two, because the first node has other data under that name.
+  if (volume_node.is_split() && data::at(view, volume_node.data->node, volume_node.apart->name)) {
+    return "waiting for volume " + volume_node.data->name + " on " + volume_node.data->hostname +
+           ", but this replica has its own " + volume_node.apart->name + " on " +
+           volume_node.apart->hostname + "; with the label skep.volumes=pin, each gets its own " +
+           volume_node.data->name;
+  }
   std::string text = "waiting for " + volume_node.data->hostname + " (" +
                      reason_against(volume_node, refusal) + "), where volume " +
                      volume_node.data->name + " was last used" +

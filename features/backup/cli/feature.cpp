@@ -44,7 +44,7 @@ Status tell_growth(const Daemon& daemon, int64_t feature_level) {
     now += one.bytes;
     if (one.kind != Item::Kind::local || one.method != Method::none || one.is_lost ||
         (model::names_a_bind(one.name) &&
-         (!model::is_data_path(one.name) || is_machines_own(one.name))))
+         (!model::is_data_path(one.name) || model::is_machines_own(one.name))))
       continue;
     const Result<cli::VolumeRead> size = measure(daemon, one.node, one.name);
     if (size) more += size->bytes;

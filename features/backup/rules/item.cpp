@@ -261,7 +261,8 @@ void apply_default(const store::View& view, Holding& holding) {
   if (item.kind != Item::Kind::local || item.is_saved() || has_opted_out(view, item)) return;
   if (is_dispensable(view, item)) {
     item.method = Method::off;
-  } else if (saves_unasked(view) && !item.reported_shared && !is_machines_own(item.folder())) {
+  } else if (saves_unasked(view) && !item.reported_shared &&
+             !model::is_machines_own(item.folder())) {
     item.method = Method::pause;
     holding.is_unasked = true;
   }
@@ -329,7 +330,8 @@ std::vector<Holding> holdings(const store::View& view) {
 
 std::string outer_bind(const store::View& view, const std::string& name) {
   for (size_t end = name.find('/', 1); end != name.npos; end = name.find('/', end + 1)) {
-    if (!data::named(view, name.substr(0, end)).empty()) return name.substr(0, end);
+    if (!std::ranges::all_of(data::named(view, name.substr(0, end)), &Data::unwritten))
+      return name.substr(0, end);
   }
   return "";
 }

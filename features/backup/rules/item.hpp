@@ -61,9 +61,6 @@ struct Holding {
 bool saves_unasked(const store::View& view);
 // Whether a service would mount the item in its next task.
 bool is_used(const store::View& view, const Item& item);
-// Whether `path` is a part of a machine's own system. That needs a label, because a restore would put it
-// in place of a new machine's.
-bool is_machines_own(const std::string& path);
 // The folder that the repository is, if it is on `node`; otherwise "".
 std::string repository_on(const store::View& view, model::NodeId node);
 

@@ -164,8 +164,11 @@ class RestorePlanner {
       targets_[index] = {.entry = index, .name = item.name};
       return;
     }
-    if (model::names_a_bind(item.name) && !is_bound_by_a_service(restore_, item))
-      return leave_out("no service binds it; restore it into a volume with --volume and --as");
+    // A worker may have named the path, so only a service's spec or a person leads files there.
+    const std::string& named = restore_.wish.volume;
+    if (model::names_a_bind(item.name) && !is_bound_by_a_service(restore_, item) &&
+        named != item.name && !named.starts_with(item.name + "@"))
+      return leave_out("no service binds it; to restore it all the same, name it with --volume");
     const bool is_share = item.kind == Item::Kind::shared;
     const NodeRow node = is_share ? node_for_share(item) : substitutes_.node_for(home.node);
     if (!node) return leave_out(is_share ? "no node is ready" : substitutes_.advice(home.node));
@@ -485,7 +488,7 @@ class RestorePlanner {
     // A new machine has its own system files.
     const bool is_loose_bind = model::names_a_bind(data.volume) &&
                                !model::guards_data(spec.labels) &&
-                               (!data.id || is_machines_own(data.volume));
+                               (!data.id || model::is_machines_own(data.volume));
     const store::Row<model::Data> row = data::at(view_, home, data.volume);
     const bool is_there = model::names_a_bind(data.volume) || (row && !data::is_lost(view_, *row));
     if ((node && node->id == home && is_there) || is_loose_bind) {

@@ -286,6 +286,91 @@ def test_a_bound_folder_is_one_tree_on_one_node(cluster, client, tmp_path):
     assert has_its_data_after_a_drain(cluster, f"{stack}_get", tasks)
 
 
+@BOTH_CLIENTS
+def test_replicas_that_read_a_bind_run_only_where_its_files_are(cluster, client, tmp_path):
+    def deploy_with(constraints, **options):
+        show = {"volumes": [f"{tmp_path}/media:/v:ro"], "deploy": {"replicas": 3, "placement": {"constraints": constraints}}}
+        deploy(client, f"read{client}", {"show": show}, **options)
+
+    for node in cluster:
+        node.shell(f"mount -t tmpfs none {tmp_path} && mkdir {tmp_path}/media")
+    node3.shell(f"touch {tmp_path}/media/rows")
+    deploy_with(["node.role==manager"], fails=f"media has files only on {node3.name}")
+    deploy_with([])
+    service = f"read{client}_show"
+    tasks = running(service, 3)
+    assert [inside(task, "ls /v") for task in tasks] == ["rows"] * 3
+    node1.docker("node update --availability drain", node3.name)
+    node1.wait_for_task(service, f"no files in {tmp_path}/media on 2 nodes; if you have copied them there, deploy again")
+    node2.shell(f"touch {tmp_path}/media/rows")
+    deploy_with([])
+    assert {cluster.node_of(task) for task in running(service, 3, other_than=tasks)} == {node2}
+    node1.shell(f"touch {tmp_path}/media/rows")
+    deploy_with([])
+    assert not node1.get(f"/skep/v1/volume-records?name={tmp_path}/media")  # so a node that joins takes replicas too
+
+
+@pytest.mark.endurance
+def test_a_new_writer_of_a_path_that_two_nodes_have_goes_to_one_of_those(cluster, tmp_path):
+    for node in cluster:
+        node.shell(f"mount -t tmpfs none {tmp_path}")
+    bind = f"--mount type=bind,src={tmp_path},dst=/v"
+    node1.docker(f"{CREATE} members --replicas 2 --replicas-max-per-node 1 --constraint node.role==worker {bind}", BUSYBOX, *SLEEP)
+    for task in running("members", 2):
+        inside(task, "touch /v/rows")
+    node1.docker(f"{CREATE} late {bind}", BUSYBOX, *SLEEP)
+    assert inside(running("late")[0], "ls /v") == "rows"
+
+
+@pytest.mark.endurance
+def test_replicas_with_their_own_data_get_no_volume_to_share():
+    node1.docker(f"{CREATE} own --replicas 2 --label skep.volumes=pin --mount src=own,dst=/v", BUSYBOX, *SLEEP)
+    tasks = running("own", 2)
+    node1.docker("service update -d --label-rm skep.volumes own")
+    add = "service update -d --mount-add src=own_logs,dst=/logs own"
+    node1.docker(add, fails="they can't share /logs; .* skep.volumes=pin")
+    node1.docker(add, "--label-add", "skep.volumes=pin")
+    assert len({task["NodeID"] for task in running("own", 2, other_than=tasks)}) == 2
+
+    push_database()
+    node1.docker(f"{CREATE} mixed --replicas 2 --label skep.volumes=pin db")
+    for task in running("mixed", 2):
+        inside(task, "echo 1 >/v/rows")
+    eventually(lambda: sum(one["Name"].startswith("mixed.") for one in node1.get("/skep/v1/volume-records")), 2)
+    node1.docker("service update -d --mount-add src=mixed,dst=/up --label-rm skep.volumes mixed", fails="they can't share /up")
+
+
+@pytest.mark.endurance
+def test_replicas_that_a_path_would_crowd_onto_one_node_are_refused(tmp_path):
+    memory = node1.get("/info")["MemTotal"] * 2 // 3
+    (tmp_path / "app.conf").touch()
+    rules = {"replicas": 2, "resources": {"reservations": {"memory": str(memory)}}}
+    deploy("skep", "big", {"work": {"volumes": [f"{tmp_path}/app.conf:/conf"], "deploy": rules}},
+           fails=r":1:\d+: .*no node has room for all their reservations; mount a path :ro")
+    deploy("skep", "big", {"work": {"volumes": [f"{tmp_path}/app.conf:/conf:ro"], "deploy": rules}})
+    running("big_work", 2)
+
+
+@pytest.mark.endurance
+def test_a_new_service_gets_no_second_replica_on_the_volume_of_a_database():
+    node3.docker(f"run --rm -v handmade:/v {BUSYBOX} touch /v/ibdata1")
+    node1.docker(f"{CREATE} maria --replicas 3 --mount src=handmade,dst=/var/lib/mysql", BUSYBOX, *SLEEP, fails="has a database")
+
+
+@pytest.mark.endurance
+def test_replicas_of_a_database_do_not_meet_on_a_share(tmp_path):
+    share = {"driver_opts": {"type": "none", "o": "bind", "device": str(tmp_path)}, "labels": {"skep.shared": "true"}}
+    members = {"volumes": ["db:/var/lib/mysql"], "deploy": {"replicas": 2, "labels": {"skep.volumes": "pin"}}}
+    deploy("skep", "nfs", {"db": members}, {"db": share}, fails="all would get the same ones from its share; .* use a local volume")
+    members["deploy"]["replicas"] = 1
+    deploy("skep", "nfs", {"db": members}, {"db": share})
+    node1.docker("service scale -d nfs_db=2", fails="all would get the same ones from its share")
+    members["deploy"]["replicas"] = 2
+    deploy("skep", "local", {"db": members}, {"db": None})
+    inside(running("local_db", 2)[0], "touch /var/lib/mysql/rows")
+    assert sorted(inside(task, "ls /var/lib/mysql") for task in running("local_db", 2)) == ["", "rows"]
+
+
 def test_a_share_that_a_mount_only_names_has_its_files_on_every_node(cluster, tmp_path):
     (tmp_path / "rows").touch()
     options = f"-o type=none -o o=bind -o device={tmp_path} --label skep.shared=true"

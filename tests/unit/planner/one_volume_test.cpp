@@ -21,6 +21,7 @@ namespace {
 
 constexpr size_t kNodes = 3;
 constexpr const char* kImageVolume = "/image";
+constexpr const char* kReadPath = "/srv/tunes";  // only a person writes to it
 
 // Plays the users and the nodes. Each write leaves a new number in a folder, which is all that it holds.
 class VolumeDay {
@@ -44,9 +45,11 @@ class VolumeDay {
     }
     for (int round = 0; round < 30; ++round) obey(std::chrono::seconds(10));
     view().each_service([&](const store::Row<model::Service>& service) {
-      const uint64_t wanted = model::concurrent_tasks(*view().spec_of(*service));
+      uint64_t wanted = model::concurrent_tasks(*view().spec_of(*service));
       for (const auto& task : world_.tasks(service->id)) {
-        if (task->wanted() && !task->node) say(task->service_name + ": " + task->status.error());
+        if (!task->wanted() || task->node) continue;
+        say(task->service_name + ": " + task->status.error());
+        wanted -= has_files_apart(*task);
       }
       expect(world_.running(service->id) == wanted, service->name + " doesn't run");
     });
@@ -75,7 +78,8 @@ class VolumeDay {
   std::string some_stack() { return below(2) == 0 ? "shop" : "blog"; }
 
   model::Mount some_mount(const std::string& target) {
-    const size_t kind = below(6);
+    const size_t kind = below(7);
+    if (kind == 6) return {model::MountType::bind, kReadPath, target, /*read_only=*/true};
     if (kind < 4)
       return {model::MountType::volume, fmt::format("data{}", below(5)), target, below(5) == 0};
     return {model::MountType::bind, kind == 4 ? "/srv/media" : "/srv/media/new", target};
@@ -126,6 +130,19 @@ class VolumeDay {
     return model::anonymous_volume_name(model::anonymous_volume_prefix(task), kImageVolume);
   }
 
+  // While an update adds a mount, an old task may first write to its anonymous volume, on a node that lacks the
+  // files of that mount. Its replica can have both on no node, and waits for a person.
+  bool has_files_apart(const model::Task& task) {
+    const std::vector<model::Mount>& mounts = view().spec_of(task)->task.container.mounts;
+    if (mounts.empty() || mounts[0].target == kImageVolume) return false;
+    const std::string own = image_volume_of(task);
+    for (size_t node = 0; node < kNodes && last_[own] != 0; ++node) {
+      if (disks_[{node, own}] == last_[own])
+        return !data::at(view(), world_.node(node), mounts[0].source);
+    }
+    return false;
+  }
+
   // --- users
 
   // Does what the API does for a deploy.
@@ -137,7 +154,7 @@ class VolumeDay {
     }
     data::Sightings seen;
     for (const auto& [place, number] : disks_) {
-      if (!down_.contains(place.first))
+      if (!down_.contains(place.first) && (number != 0 || place.second != kReadPath))
         seen[place.second][world_.node(place.first)] = data::Sighting::files;
     }
     seen["/srv/media/new"] = seen["/srv/media"];
@@ -215,7 +232,8 @@ class VolumeDay {
     if (file.empty()) return;
     model::ServiceSpec& spec = file[below(file.size())];
     std::vector<model::Mount>& mounts = spec.task.container.mounts;
-    const size_t kind = below(4);
+    const size_t kind = below(5);
+    if (kind == 4 && mounts.empty()) mounts = {some_mount("/a")};
     if (kind == 0) spec.task.container.env = {fmt::format("EDIT={}", ++serial_)};
     if (kind == 1 && spec.task.container.image != "with-volume")
       spec.mode = model::Replicated{below(4)};
@@ -248,13 +266,13 @@ class VolumeDay {
 
   // Its node is never down while the managers have no row for it, because nobody could know of it then.
   void make_by_hand() {
-    const Place place{kNodes - 1, fmt::format("data{}", below(5))};
-    const auto mounts_it = [&](const model::Service& service) {
-      return std::ranges::count(view().spec_of(service)->task.container.mounts, place.second,
+    const Place place{kNodes - 1, below(3) == 0 ? kReadPath : fmt::format("data{}", below(5))};
+    const auto mounts_it = [&](const auto& user) {
+      return std::ranges::count(view().spec_of(user)->task.container.mounts, place.second,
                                 &model::Mount::source) > 0;
     };
-    if (last_.contains(place.second) || !data::named(view(), place.second).empty() ||
-        view().first<model::Service>(mounts_it))
+    if (last_[place.second] != 0 || !data::named(view(), place.second).empty() ||
+        view().first<model::Service>(mounts_it) || view().first<model::Task>(mounts_it))
       return;
     last_[place.second] = disks_[place] = ++serial_;
     say("fill " + place.second + " by hand");
