@@ -516,6 +516,10 @@ Status validate_standalone_task(const TaskSpec& task) {
   for (const std::string_view own : {kRouterLabel, kAllowLabel})
     as_service.container.labels.erase(std::string(own));
   SKEP_TRY(validate_allowed_clients(container.labels, task));
+  // A label about data speaks for the container's binds, which can have none of their own.
+  const Labels about_data = data_labels_in(task.container.labels);
+  SKEP_TRY(validate_data_labels(about_data));
+  for (const auto& label : about_data) as_service.container.labels.erase(label.first);
   Status valid = validate_container_spec(as_service.container);
   for (NetworkAttachment& network : as_service.networks) {
     network.options.erase(kLinksOption);

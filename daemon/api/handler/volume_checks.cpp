@@ -220,6 +220,14 @@ asio::awaitable<Result<data::Sightings>> search_nodes(Context& context,
   co_return seen;
 }
 
+asio::awaitable<std::optional<data::Sighting>> sight_on(Context& context, model::NodeId node,
+                                                        std::string name) {
+  const std::vector<std::string> names(1, name);
+  data::Sightings seen;
+  co_await search_node(context, node, "", names, seen);
+  co_return seen.empty() ? std::nullopt : std::optional(seen[name][node]);
+}
+
 Answer answer_search(Context& context, const Request& request, Exchange&) {
   if (!request.is_routine())
     co_return fail(ErrorKind::denied, "only the managers ask this; use `skep volume ls`");

@@ -22,6 +22,9 @@ asio::awaitable<Status> check_volumes_are_here(Context& context,
 // ask, only this one is.
 asio::awaitable<Result<data::Sightings>> search_nodes(Context& context,
                                                       std::set<std::string> names);
+// The same for one node and one name.
+asio::awaitable<std::optional<data::Sighting>> sight_on(Context& context, model::NodeId node,
+                                                        std::string name);
 // A node's half of that.
 Answer answer_search(Context& context, const Request& request, Exchange& exchange);
 

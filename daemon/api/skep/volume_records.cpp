@@ -2,6 +2,8 @@
 //
 //   GET    /volume-records?name=&node=   [{"Name", "Node", "Hostname", "State", "Shared", "Services",
 //                                         "Stack"}]
+//   POST   /volume-records?name=&node=   adds a row for a path, if that node has its own files there; the body
+//                                        is {"Labels"}
 //   DELETE /volume-records?name=&node=   forgets a row. The volume's files, if any, stay
 //
 // `node` is an id. "State" is expected, confirmed or lost. An administrator also gets "Driver" and
@@ -18,6 +20,7 @@
 #include "core/rules/mounts.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/handler/json_text.hpp"
+#include "daemon/api/handler/volume_checks.hpp"
 #include "daemon/api/skep/volume_orders.hpp"
 #include "daemon/base/log.hpp"
 #include "sdk/os/json.hpp"
@@ -108,11 +111,31 @@ asio::awaitable<Status> release_main_copy(Context& context, std::string name, mo
   co_return Status();
 }
 
+Result<model::VolumeNews> queried_news(NewsKind kind, const Request& request) {
+  model::VolumeNews news{kind, {.name = std::string(request.query_value("name"))}};
+  news.record.node = model::NodeId::parse(request.query_value("node")).value_or(model::NodeId());
+  if (!news.record.node) return fail(ErrorKind::invalid, "query node: not the id of a node");
+  return news;
+}
+
+Answer record_path(Context& context, const Request& request, Exchange&) {
+  SKEP_CO_TRY(need_store(context));
+  SKEP_CO_TRY_ASSIGN(model::VolumeNews news, queried_news(NewsKind::made, request));
+  SKEP_CO_TRY_ASSIGN(const auto asked, docker_json::parse_volume_create(request.body));
+  model::Data& path = news.record;
+  path.labels = asked.labels;
+  SKEP_CO_TRY(model::validate_data_labels(path.labels));
+  SKEP_CO_TRY(model::validate_data_name(path.name));
+  if (!model::names_a_bind(path.name))
+    co_return fail(ErrorKind::invalid, "query name: not a path; `volume create` records a volume");
+  if (co_await sight_on(context, path.node, path.name) == data::Sighting::files)
+    SKEP_CO_TRY(co_await context.control.write(news));
+  co_return Response::empty(204).about("volume", path.name);
+}
+
 Answer forget_record(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY(need_store(context));
-  model::VolumeNews news{NewsKind::removed, {.name = std::string(request.query_value("name"))}};
-  news.record.node = model::NodeId::parse(request.query_value("node")).value_or(model::NodeId());
-  if (!news.record.node) co_return fail(ErrorKind::invalid, "query node: not the id of a node");
+  SKEP_CO_TRY_ASSIGN(const model::VolumeNews news, queried_news(NewsKind::removed, request));
   SKEP_CO_TRY(co_await context.control.write(news));
   co_return Response::empty(204).about("volume", news.record.name);
 }
@@ -162,6 +185,7 @@ asio::awaitable<Status> record_pruned_volumes(Context& context, const Request&, 
 
 const Routes kVolumeRecordRoutes = {
     {"GET", "/skep/v1/volume-records", &list_route<select_records>, kStackRead, Fresh::preferred},
+    {"POST", "/skep/v1/volume-records", &record_path, Role::admin, Fresh::required},
     {"DELETE", "/skep/v1/volume-records", &forget_record, Role::admin, Fresh::required},
 };
 

@@ -4,6 +4,7 @@
 
 #include <fmt/core.h>
 
+#include <algorithm>
 #include <map>
 #include <nlohmann/json.hpp>
 #include <set>
@@ -12,6 +13,9 @@
 #include "cli/commands/commands.hpp"
 #include "cli/values.hpp"
 #include "core/base/printable.hpp"
+#include "core/rules/local_volumes.hpp"
+#include "core/rules/mounts.hpp"
+#include "core/rules/volume_devices.hpp"
 
 namespace skep::backup {
 namespace {
@@ -21,31 +25,79 @@ constexpr size_t kVolumesPerNodeMax =
     100;  // bounds what a worker's word adds to the managers' state
 constexpr std::chrono::seconds kNodeAnswerWait{10};
 
-using RecordedNodes = std::map<std::string, std::set<std::string>>;  // by the volume's name
+// What the managers have recorded, by name and node: whether a service has mounted it.
+using Records = std::map<std::string, std::map<std::string, bool>>;
 
-Result<std::set<std::string>> standalone_volumes(const cli::Daemon& node) {
+// What the standalone containers of a node write to.
+struct Written {
+  std::set<std::string> volumes;
+  std::map<std::string, std::string> paths;  // with their label skep.backup
+};
+
+Result<Written> written_on(const cli::Daemon& node) {
   SKEP_TRY_ASSIGN(
       const cli::Json containers,
       node.exchange(cli::Method::get, "/containers/json?all=1", {}, {.timeout = kNodeAnswerWait}));
-  std::set<std::string> names;
+  Written written;
   for (const cli::Json& container : containers) {
     if (!cli::text_at(container, "/Labels/com.docker.swarm.task.id").empty()) continue;
+    const std::string label = cli::text_at(container, "/Labels/skep.backup");
     for (const cli::Json& mount : cli::array_at(container, "/Mounts")) {
-      if (cli::text_at(mount, "/Type") == "volume" && cli::flag_at(mount, "/RW"))
-        names.insert(cli::text_at(mount, "/Name"));
+      if (!cli::flag_at(mount, "/RW")) continue;
+      const std::string type = cli::text_at(mount, "/Type");
+      const std::string path = model::clean_path(cli::text_at(mount, "/Source"));
+      if (type == "volume") written.volumes.insert(cli::text_at(mount, "/Name"));
+      if (type != "bind" || model::is_machine_path(path) || model::is_machines_own(path)) continue;
+      // It is left out only if all its containers say so.
+      std::string& chosen = written.paths.try_emplace(path, label).first->second;
+      if (chosen == "off" || (chosen.empty() && label != "off")) chosen = label;
     }
   }
-  return names;
+  return written;
+}
+
+// A path that opts out is forgotten, so that it is saved again once its container has lost that label.
+Status record_path(const cli::Daemon& manager, const std::string& node, const std::string& path,
+                   const std::string& label) {
+  const std::string route =
+      "/skep/v1/volume-records?node=" + node + "&name=" + cli::url_escape(path);
+  cli::Json wish = cli::Json::object();
+  if (label == "off") {
+    SKEP_TRY(manager.call(cli::Method::del, route));
+    return {};
+  }
+  if (!label.empty()) wish["Labels"]["skep.backup"] = label;
+  SKEP_TRY(manager.call(cli::Method::post, route, cli::compact(wish)));
+  return {};
+}
+
+// Leaves a path to the service that mounts it, or to a recorded folder around it.
+bool is_news(const Records& recorded, const std::string& node, const std::string& path,
+             const std::string& label) {
+  const auto rows = recorded.find(path);
+  if (rows != recorded.end() && rows->second.contains(node))
+    return !label.empty() && !rows->second.at(node);
+  return label != "off" && std::ranges::none_of(recorded, [&](const auto& outer) {
+           return outer.second.contains(node) && model::is_in_folder(path, outer.first);
+         });
 }
 
 // Returns the names that it has to leave out.
 Result<std::vector<std::string>> record_on(const cli::Daemon& manager, const std::string& id,
-                                           RecordedNodes& recorded) {
+                                           Records& recorded) {
   const cli::Daemon node = manager.on_node(id);
-  SKEP_TRY_ASSIGN(const std::set<std::string> names, standalone_volumes(node));
+  SKEP_TRY_ASSIGN(const Written written, written_on(node));
   std::vector<std::string> left_out;
   size_t added = 0;
-  for (const std::string& name : names) {
+  for (const auto& [path, label] : written.paths) {
+    if (!is_news(recorded, id, path, label)) continue;
+    if (++added > kVolumesPerNodeMax) {
+      left_out.push_back(path);
+      continue;
+    }
+    SKEP_TRY(record_path(manager, id, path, label));
+  }
+  for (const std::string& name : written.volumes) {
     if (recorded[name].contains(id)) continue;
     const Result<cli::Json> volume = node.get("/volumes/" + cli::url_escape(name));
     if (!volume && volume.error().kind == ErrorKind::not_found) continue;
@@ -62,7 +114,7 @@ Result<std::vector<std::string>> record_on(const cli::Daemon& manager, const std
     if (cli::text_at(*volume, "/Labels/skep.backup") == "off")
       wish["Labels"]["skep.backup"] = "off";
     SKEP_TRY(node.post("/volumes/create", wish));
-    recorded[name].insert(id);
+    recorded[name][id] = false;
   }
   return left_out;
 }
@@ -74,9 +126,12 @@ Result<std::vector<std::string>> record_standalone_volumes(const cli::Daemon& ma
   std::vector<std::string> notes;
   if (nodes.size() > kNodesAskedMax) return notes;
   SKEP_TRY_ASSIGN(const cli::Json records, manager.get("/skep/v1/volume-records"));
-  RecordedNodes recorded;
-  for (const cli::Json& one : records)
-    recorded[cli::text_at(one, "/Name")].insert(cli::text_at(one, "/Node"));
+  Records recorded;
+  for (const cli::Json& one : records) {
+    const std::string name = cli::text_at(one, "/Name");
+    if (!model::names_a_bind(name) || !cli::flag_at(one, "/Unwritten"))
+      recorded[name][cli::text_at(one, "/Node")] = !cli::array_at(one, "/Services").empty();
+  }
   const auto shown = [](const std::string& text) {
     return cli::ellipsis(model::printable(text), 200);
   };

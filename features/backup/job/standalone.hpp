@@ -1,8 +1,8 @@
-// Brings the volumes of `docker run` into the backups.
+// Brings the volumes and the writable binds of `docker run` into the backups.
 //
 // Backups save what the managers have recorded, and a node starts a standalone container without them. So each backup
-// first records such volumes, as `skep --node NODE volume create` does. A name that is recorded on another node is left
-// out, because a worker could otherwise claim a service's volume.
+// first records such volumes, as `skep --node NODE volume create` does. A volume whose name is recorded on
+// another node is left out, because a worker could otherwise claim a service's volume.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

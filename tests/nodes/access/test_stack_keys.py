@@ -64,7 +64,7 @@ POST:/images/{name...}/tag POST:/images/{name...}/push GET:/system/df POST:/imag
 POST:/skep/v1/volumes/{name}/backup POST:/skep/v1/volumes/{name}/measure POST:/skep/v1/volumes/{name}/restore
 POST:/skep/v1/volumes/{name}/check POST:/skep/v1/volume-orders/{action} POST:/skep/v1/volume-operations
 GET:/skep/v1/volume-search GET:/skep/v1/volume-operations GET:/skep/v1/volume-operations/{id} DELETE:/skep/v1/volume-operations/{id}
-DELETE:/skep/v1/ui GET:/metrics GET:/metrics/cadvisor DELETE:/skep/v1/volume-records POST:/skep/v1/volume-nodes
+DELETE:/skep/v1/ui GET:/metrics GET:/metrics/cadvisor DELETE:/skep/v1/volume-records POST:/skep/v1/volume-records POST:/skep/v1/volume-nodes
 POST:/skep/v1/https/settings POST:/skep/v1/https/rotate POST:/skep/v1/https/certificates DELETE:/skep/v1/https/certificates/{name}
 POST:/skep/v1/https/certificates/{name}/renew GET:/skep/v1/backups DELETE:/skep/v1/backups GET:/skep/v1/backups/volumes
 POST:/skep/v1/backups/jobs GET:/skep/v1/backups/plan POST:/skep/v1/backups/merge GET:/skep/v1/backups/restores

@@ -195,6 +195,25 @@ def test_a_backup_has_the_volumes_of_standalone_containers(repository):
     node2.docker("rm -f solo cache")
 
 
+def test_a_backup_has_the_binds_of_standalone_containers_and_no_path_that_is_only_read(repository, tmp_path):
+    for name, options in ("own", ""), ("cache", "--label skep.backup=off"), ("read", ""):
+        (tmp_path / name).mkdir()
+        (tmp_path / name / "file").write_text(name)
+        mount = f"{tmp_path / name}:/v{':ro' if name == 'read' else ''}"
+        node2.docker(f"run -d --name {name} --stop-signal KILL -v {mount} -v /tmp:/t {options} {BUSYBOX} sleep 1d")
+    back_up()
+    assert [repository.texts(name) for name in repository.saved()] == [["own"]]
+    node2.docker("rm -f own cache read")
+    node2.docker(f"create --label skep.backup=never {BUSYBOX}", fails="label 'skep.backup' is 'never'")
+    (tmp_path / "own" / "file").unlink()
+    node1.skep(f"backup restore --volume {tmp_path}/own --replace")
+    assert (tmp_path / "own" / "file").read_text() == "own"
+    node2.docker(f"create --name own --label skep.backup=off -v {tmp_path}/own:/v {BUSYBOX}")
+    back_up()
+    assert not node1.get(f"/skep/v1/volume-records?name={tmp_path}/own")
+    node2.docker("rm own")
+
+
 def test_a_repository_that_vanishes_is_one_sentence_and_keeps_its_backups(repository, tmp_path):
     start_db()
     good = back_up()
