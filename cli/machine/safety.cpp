@@ -115,7 +115,9 @@ std::vector<std::string> volumes_at_stake(const Json& records, const Json& volum
   std::vector<std::string> names;
   for (const Json& record : records) {
     const std::string name = text_at(record, "/Name");
-    if (model::names_a_bind(name) && text_at(record, "/State") != "lost") names.push_back(name);
+    if (model::names_a_bind(name) && text_at(record, "/State") != "lost" &&
+        !flag_at(record, "/Unwritten"))
+      names.push_back(name);
   }
   // Volumes can be made and removed on the node itself, so its list says which exist.
   for (const Json& volume : array_at(volumes, "/Volumes")) {

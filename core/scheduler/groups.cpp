@@ -8,6 +8,7 @@
 #include <tuple>
 
 #include "core/base/text.hpp"
+#include "core/data/bound_paths.hpp"
 #include "core/data/owners.hpp"
 #include "core/rules/features.hpp"
 #include "core/rules/modes.hpp"
@@ -375,7 +376,11 @@ std::string drain_warning(const store::View& view, const model::Node& node) {
     if (task->ended() || task->desired == model::TaskState::remove ||
         model::moves_with_its_data(view, *task))
       return;
-    present.insert(task->service_name);
+    const auto is_only_here = [&](const auto& path) { return path.second == std::set{node.id}; };
+    if (present.insert(task->service_name).second &&
+        std::ranges::any_of(data::nodes_for_binds(view, *view.spec_of(*task)), is_only_here) &&
+        view.service(task->service))
+      pinned.insert(task->service_name);
     const std::optional<VolumeNode> own = volume_node_of(view, *task);
     if (own && own->policy == model::VolumePolicy::pin && own->data->node == node.id)
       pinned.insert(task->service_name);

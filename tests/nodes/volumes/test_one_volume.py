@@ -300,7 +300,7 @@ def test_replicas_that_read_a_bind_run_only_where_its_files_are(cluster, client,
     service = f"read{client}_show"
     tasks = running(service, 3)
     assert [inside(task, "ls /v") for task in tasks] == ["rows"] * 3
-    node1.docker("node update --availability drain", node3.name)
+    assert f"the tasks of {service} stop until" in node1.skep("node update --availability drain", node3.name, stderr=STDOUT)
     node1.wait_for_task(service, f"no files in {tmp_path}/media on 2 nodes; if you have copied them there, deploy again")
     node2.shell(f"touch {tmp_path}/media/rows")
     deploy_with([])

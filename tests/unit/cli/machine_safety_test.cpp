@@ -95,6 +95,7 @@ TEST_CASE("only volumes whose data is nowhere else prevent a removal") {
       {"Name": "moved", "Labels": {"skep.spare-copy": ""}}]})");
   const Json records = Json::parse(R"([{"Name": "/srv/db", "State": "confirmed"},
       {"Name": "/srv/gone", "State": "lost"}, {"Name": "removed-there", "State": "confirmed"},
+      {"Name": "/srv/read", "State": "confirmed", "Unwritten": true},
       {"Name": "labelled", "State": "confirmed", "Shared": true}])");
   CHECK(volumes_at_stake(records, volumes) ==
         std::vector<std::string>{"/srv/db", "db", "disk", "bound"});
