@@ -18,7 +18,7 @@ from subprocess import STDOUT
 import pytest
 
 import images
-from harness import (PREFIX, TREE, Matching, Node, container_id, containing, curl, eventually, needs, node1, node2, node3,
+from harness import (PREFIX, TREE, Node, container_id, containing, curl, eventually, needs, node1, node2, node3,
                      node_numbers, stop_registry)
 from recipes import EXAMPLES, deploy_example
 from traffic import OUTSIDE, Load, address_of, converged, get, replicas, wait_for_nodes
@@ -342,6 +342,4 @@ def test_removal_leaves_only_the_volumes_with_data():
     if HAS_TRAEFIK:
         node1.skep("stack rm traefik")
     for node, volumes in zip(node_numbers(), ("site_cache", "site_db", "")):
-        # The application writes to its image's volume.
-        left = Matching(rf"\A(site_app\.\d+\.anon-var-cache-notes-\w+\s*)*{volumes}\Z")
-        eventually(lambda: (Node(node).leftovers(), Node(node).docker("volume ls -q")), ("", left))
+        eventually(lambda: (Node(node).leftovers(), Node(node).docker("volume ls -q")), ("", volumes))

@@ -295,6 +295,9 @@ class VolumeDay {
     const data::Needs needs = data::needed_volumes(view(), world_.node(node), marks);
     for (const auto& [name, mark] : marks) {
       if (needs.contains(name)) continue;
+      // Once the first member's data is deleted, a single replica rightly gets what is left under that name.
+      if (name.ends_with("_own") && !is_wanted(name) && disks_[{node, name}] == last_[name + "1"])
+        continue;
       say(fmt::format("prune {} on node{}", name, node + 1));
       const uint64_t number = disks_.extract({node, name}).mapped();
       for (auto& [key, last] : last_) {

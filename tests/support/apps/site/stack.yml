@@ -35,7 +35,10 @@ services:
       - ./schema.sql:/app/schema.sql:ro
       - /var/cache/notes
       - {type: tmpfs, target: /tmp}
-    deploy: *rolling
+    deploy:
+      <<: *rolling
+      # Otherwise the cache counts as data, which stops each task before its update, and holds it on its node.
+      labels: {skep.anonymous-volumes: remove}
 
   db:
     image: postgres:${DB_TAG}
