@@ -243,7 +243,7 @@ def test_a_health_check_that_hangs_is_killed():
         eventually(lambda: int(health("{{.FailingStreak}}")) >= count)
 
     node1.docker("service create -d --name hangs --constraint node.labels.rack==3 --restart-delay 100ms --health-interval 200ms "
-                 "--health-timeout 1s --health-retries 6 --health-cmd",
+                 "--label skep.anonymous-volumes=remove --health-timeout 1s --health-retries 6 --health-cmd",
                  "echo looking; ! test -e /tmp/hang || sleep 600; true", "redis")
     old = converged("hangs")[0]
     assert node3.docker("ps -f health=healthy -f name=hangs --format {{.Status}}")[-9:] == "(healthy)", "docker ps"
@@ -280,7 +280,7 @@ def test_a_crashing_database_is_diagnosed_from_a_manager():
     """A mistyped setting. The task fails on a worker, again and again, and the manager's `service logs` says why."""
     reason = rf'^broken\.1\.(\w+)@{node2.name} +\| .*FATAL: +unrecognized configuration parameter "max_conections"$'
     node1.docker("service create -d --name broken --constraint node.labels.rack==2 --restart-delay 100ms --restart-max-attempts 1 "
-                 "--no-healthcheck --env POSTGRES_PASSWORD=x postgres:1 postgres -c max_conections=50")
+                 "--no-healthcheck --label skep.anonymous-volumes=remove --env POSTGRES_PASSWORD=x postgres:1 postgres -c max_conections=50")
     # From the first task and from its replacement.
     eventually(lambda: len(set(re.findall(reason, node1.docker("service logs broken", stderr=STDOUT), re.M))), 2, within_s=90)
     node1.docker("service rm broken")
