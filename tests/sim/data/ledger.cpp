@@ -71,16 +71,17 @@ bool Ledger::is_heard(const Machines::Container& container) const {
 
 // --- replicas
 
-// Nullopt where semantics.md#local-volumes ties no replica to its data: in a global service and its one-off
-// commands, with the label skep.volumes=move, and for a volume that is named after its node.
+// Nullopt where semantics.md#local-volumes ties no replica to its data: in a global service, with the label
+// skep.volumes=move, and for a volume that is named after its node. A one-off command is like its service.
 std::optional<Ledger::Use> Ledger::use_of(const Machines::Container& container,
                                           const model::Mount& mount, const Place& place) const {
   const model::ServiceSpec& spec = *container.spec;
   if (!place.node) return Use{.target = place.name};
   const store::Row<model::Service> attended =
       view().service_by_name(model::label_value(spec.labels, model::kAttendedLabel));
-  if (model::is_global(attended ? view().spec_of(*attended)->mode : spec.mode) ||
-      model::volume_policy(spec) == model::VolumePolicy::move || mount.target == "/by-node")
+  const model::ServiceSpec& principal = attended ? *view().spec_of(*attended) : spec;
+  if (model::is_global(principal.mode) ||
+      model::volume_policy(principal) == model::VolumePolicy::move || mount.target == "/by-node")
     return std::nullopt;
   if (model::shares_volumes(spec) && mount.is_volume() && !mount.source.empty() &&
       mount.target != "/by-slot")
@@ -226,6 +227,7 @@ void Ledger::follow_write(const model::Task& task, const model::Mount& mount, co
   if (abandoned_.contains({task.id, place}) && !is_heard(container)) return;
   subtract(given_up_, tokens);
   owed_[place] = tokens;
+  if (container.spec->labels.contains("skep.backup")) guarded_.insert(place);
   std::optional<Use> use = use_of(container, mount, place);
   if (!use) return;
   if (place.node)
@@ -263,6 +265,7 @@ void Ledger::give_up(const Place& place) {
   release(tokens);
   abandon_writers(place);
   follow_removal(place);
+  guarded_.erase(place);
 }
 
 void Ledger::follow_removal(const Place& place) {
@@ -277,6 +280,14 @@ void Ledger::order_removal(const std::string& stack, const Place& place) {
   for (const uint64_t token : owed_[place]) {
     check(tokens_[token].stack == stack || tokens_[token].stack == "guest",
           fmt::format("stack {} removes token {} of stack {}", stack, token, tokens_[token].stack));
+  }
+  // volumes.md#remove-or-forget-a-volume: the spare copies go too, with what a cut-off task has written to them.
+  if (const data::DataRow row = data::at(view(), place.node, place.name)) {
+    for (const model::DataCopy& copy : row->copies) {
+      const auto spare = machines_.disks.find({copy.node, place.name});
+      if (spare != machines_.disks.end() && copy.state == model::DataCopy::State::spare)
+        given_up_.insert(spare->second.begin(), spare->second.end());
+    }
   }
   const std::map<Use, Place> kept = kept_;
   give_up(place);
@@ -332,6 +343,7 @@ void Ledger::follow_new_cluster() {
   promised_.clear();
   kept_.clear();
   owed_.clear();
+  guarded_.clear();
   for (uint64_t token = 1; token < tokens_.size(); ++token) given_up_.insert(token);
 }
 
@@ -339,6 +351,7 @@ void Ledger::follow_move(const Place& from, model::NodeId to) {
   const Place place{to, from.name};
   owed_[place].merge(owed_[from]);
   owed_.erase(from);
+  if (guarded_.erase(from) > 0) guarded_.insert(place);
   for (auto& one : promised_) {
     if (one.second.home == from) one.second.home = place;
   }
@@ -372,6 +385,21 @@ void Ledger::follow_promotion(const standby::Set& before, model::NodeId to, mode
 
 // --- backups
 
+// volumes.md#the-record-of-volumes: lost data keeps its entry only for a label, a copy, or a replica that waits for it.
+bool Ledger::is_passed_over(const Place& place) {
+  const bool is_lost = place.node && (!data::is_in_cluster(view().node(place.node)) ||
+                                      !machines_.disks.contains(place));
+  const auto shares_it = [&](const model::Service& one) {
+    return mounts(*view().spec_of(one), place.name) && model::shares_volumes(*view().spec_of(one));
+  };
+  const auto is_awaited = [&](const auto& one) {
+    const auto& [use, promise] = one;
+    return promise.home == place && !promise.tokens.empty() && present_use(use) &&
+           (!use.service.empty() || view().first<model::Service>(shares_it));
+  };
+  return is_lost && !guarded_.contains(place) && std::ranges::none_of(promised_, is_awaited);
+}
+
 const StoredBackup& Ledger::back_up(const Backups::Fails& fails) {
   const std::map<Use, Promise> promised = promised_;
   const uint64_t tokens_before = tokens_.size();
@@ -383,6 +411,7 @@ const StoredBackup& Ledger::back_up(const Backups::Fails& fails) {
     const Tokens& tokens = backups_.tokens_of(entry);
     machines_.trace(fmt::format("  has {} [{}]", entry.item.title(), fmt::join(tokens, " ")));
     saved.insert(tokens.begin(), tokens.end());
+    if (entry.item.node) guarded_.insert({entry.item.node, entry.item.name});
     holders.emplace_back();
     for (const auto& [use, promise] : promised) {
       if (promise.home == place_of(entry.item.node, entry.item.name, entry.item.driver) &&
@@ -398,7 +427,7 @@ const StoredBackup& Ledger::back_up(const Backups::Fails& fails) {
     std::erase_if(tokens, [&](uint64_t token) {
       return token >= tokens_before || !owed_before.contains(token);
     });
-    if (!std::ranges::includes(saved, tokens))
+    if (!std::ranges::includes(saved, tokens) && !is_passed_over(place))
       check(false, fmt::format("a complete backup lacks the tokens {} of {}",
                                missing_in(saved, tokens), text_of(place)));
   }

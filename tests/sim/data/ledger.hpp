@@ -38,6 +38,7 @@ class Ledger {
   void check_all();
   std::string text_of(const Place& place) const;
   // Whether the managers want the container to run, and hear of it.
+  bool is_passed_over(const Place& place);
   bool is_heard(const Machines::Container& container) const;
   // Whether any volume of the stack has ever had files.
   bool has_had_data(const std::string& stack) const { return stacks_with_data_.contains(stack); }
@@ -114,6 +115,7 @@ class Ledger {
   std::map<Use, Place>
       kept_;  // what each replica has had last under its own name, even a former one
   std::map<Place, Tokens> owed_;  // what a complete backup must have, even if its disk is gone
+  std::set<Place> guarded_;       // by the label skep.backup, or by a copy
   Tokens given_up_;               // that skep may delete
   // Containers whose replica has left them, or may have. Nothing is promised about what they still write.
   std::set<std::pair<model::TaskId, Place>> abandoned_;
