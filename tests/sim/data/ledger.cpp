@@ -389,15 +389,15 @@ void Ledger::follow_promotion(const standby::Set& before, model::NodeId to, mode
 bool Ledger::is_passed_over(const Place& place) {
   const bool is_lost = place.node && (!data::is_in_cluster(view().node(place.node)) ||
                                       !machines_.disks.contains(place));
-  const auto shares_it = [&](const model::Service& one) {
-    return mounts(*view().spec_of(one), place.name) && model::shares_volumes(*view().spec_of(one));
-  };
   const auto is_awaited = [&](const auto& one) {
-    const auto& [use, promise] = one;
-    return promise.home == place && !promise.tokens.empty() && present_use(use) &&
-           (!use.service.empty() || view().first<model::Service>(shares_it));
+    const Use& use = one.first;
+    const store::Row<model::Service> service = view().service_by_name(use.service);
+    const store::Row<model::ServiceSpec> spec = service ? view().spec_of(*service) : nullptr;
+    return one.second == place && spec && spec->owner == use.stack &&
+           model::volume_policy(*spec) == model::VolumePolicy::pin &&
+           std::ranges::count(spec->task.container.mounts, use.target, &model::Mount::target) > 0;
   };
-  return is_lost && !guarded_.contains(place) && std::ranges::none_of(promised_, is_awaited);
+  return is_lost && !guarded_.contains(place) && std::ranges::none_of(kept_, is_awaited);
 }
 
 const StoredBackup& Ledger::back_up(const Backups::Fails& fails) {
