@@ -272,7 +272,10 @@ Status check_reachable(const store::View& view, const ServiceSpec& spec,
            });
   };
   const std::array rows = {site.data->data, site.other_data};
-  return std::ranges::any_of(rows, is_new) && std::ranges::all_of(rows, stays)
+  // A new mount may also bring two services together whose other data is apart.
+  const bool joins =
+      std::ranges::any_of(names, [&](const auto& name) { return site.volumes.contains(name); });
+  return (joins || std::ranges::any_of(rows, is_new)) && std::ranges::all_of(rows, stays)
              ? fail(ErrorKind::conflict, site.why_apart(view))
              : Status();
 }

@@ -132,9 +132,27 @@ class SiteSurvey {
         }
       }
     }
+    if (!place) place = locate_first_writer(tie, users);
     if (!place) return;
     if (users.size() == 1) place->service = *users.begin();
     site_.volumes[tie.name] = {*place, nullptr};
+  }
+
+  // Until the first writer of a path has started, only its row says where the files will be.
+  std::optional<VolumeNode> locate_first_writer(const Tie& tie,
+                                                const std::set<std::string>& users) {
+    std::optional<VolumeNode> place;
+    for (const std::string& user : users) {
+      for (const std::string& name : claimed_names(*group_.members.at(user).spec, tie)) {
+        for (const store::Row<Task>& task : placed_[user]) {
+          const data::DataRow row = data::at(view_, task->node, model::data_name(name));
+          if (!place && row && row->state == model::Data::State::expected && task->wanted() &&
+              data::mounts_volume(view_, *task, row->name))
+            add_data(view_, row, place);
+        }
+      }
+    }
+    return place;
   }
 
   // Requires: the service of `mount` is a member.

@@ -228,7 +228,11 @@ std::string wait_reason(const store::View& view, const VolumeNode& volume_node,
       return text + "; " + way;
   }
   if (volume_node.node && volume_node.node->is_ready()) {
-    text += "; to take the data along: skep volume move " + volume_node.data->name + " NODE";
+    // A bind can't be moved, so the replica's volume must come to it.
+    text += "; to take the data along: skep volume move " +
+            (model::names_a_bind(volume_node.data->name)
+                 ? volume_node.apart->name + " " + volume_node.data->hostname
+                 : volume_node.data->name + " NODE");
   } else {
     text += "; to start from a backup: skep volume restore, then move --no-copy";
   }
