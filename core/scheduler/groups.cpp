@@ -10,6 +10,7 @@
 #include "core/base/text.hpp"
 #include "core/data/bound_paths.hpp"
 #include "core/data/owners.hpp"
+#include "core/data/usage.hpp"
 #include "core/rules/features.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/platforms.hpp"
@@ -138,7 +139,7 @@ class SiteSurvey {
     site_.volumes[tie.name] = {*place, nullptr};
   }
 
-  // Until the first writer of a path has started, only its row says where the files will be.
+  // Until the first writer of a path has started, only its node says where the files will be.
   std::optional<VolumeNode> locate_first_writer(const Tie& tie,
                                                 const std::set<std::string>& users) {
     std::optional<VolumeNode> place;
@@ -146,7 +147,7 @@ class SiteSurvey {
       for (const std::string& name : claimed_names(*group_.members.at(user).spec, tie)) {
         for (const store::Row<Task>& task : placed_[user]) {
           const data::DataRow row = data::at(view_, task->node, model::data_name(name));
-          if (!place && row && row->state == model::Data::State::expected && task->wanted() &&
+          if (!place && row && !data::has_used_volumes(*task) && task->wanted() &&
               data::mounts_volume(view_, *task, row->name))
             add_data(view_, row, place);
         }
