@@ -397,7 +397,12 @@ bool Ledger::is_passed_over(const Place& place) {
            model::volume_policy(*spec) == model::VolumePolicy::pin &&
            std::ranges::count(spec->task.container.mounts, use.target, &model::Mount::target) > 0;
   };
-  return is_lost && !guarded_.contains(place) && std::ranges::none_of(kept_, is_awaited);
+  // A restore leaves a replica's place as it is, even if it brings files that the replica has never had.
+  const auto is_promised = [&](const auto& one) {
+    return one.second.home == place && !one.second.tokens.empty();
+  };
+  return is_lost && !guarded_.contains(place) &&
+         (std::ranges::none_of(kept_, is_awaited) || std::ranges::none_of(promised_, is_promised));
 }
 
 const StoredBackup& Ledger::back_up(const Backups::Fails& fails) {
