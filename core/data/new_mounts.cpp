@@ -91,7 +91,7 @@ tl::unexpected<Error> ask_for_node(const store::View& view, const std::string& n
                   model::names_a_bind(name) ? name : "volume " + name, node_names(view, nodes)));
 }
 
-// The volumes and writable binds that `spec` adds, and of which the managers know no data.
+// The volumes and writable binds that `spec` adds, if the managers have no record of their data.
 std::set<std::string> unknown_data(const store::View& view, const ServiceSpec* before,
                                    const ServiceSpec& spec) {
   std::set<std::string> may_be_data;
