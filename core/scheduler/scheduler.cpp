@@ -58,6 +58,7 @@ struct ExpectedVolumes {
   // data, so with the policy `pin` the task waits for the volume instead of starting with an empty one.
   void add(const std::string& name, const model::Data& row, model::NodeId node,
            model::VolumePolicy policy) {
+    if (policy == model::VolumePolicy::move && model::names_a_bind(name)) return;
     if (std::ranges::count(names, name) == 0) names.push_back(name);
     are_awaited |= policy == model::VolumePolicy::pin && row.node && row.node != node;
   }

@@ -15,6 +15,7 @@
 #include "core/rules/docker_paths.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/mounts.hpp"
+#include "core/rules/volume_devices.hpp"
 #include "daemon/agent/lifecycle/anonymous_volumes.hpp"
 #include "daemon/agent/lifecycle/own_folders.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
@@ -310,6 +311,11 @@ class MountsStep final : public ContainerStep {
     co_return Status();
   }
 
+  // The system empties these by itself, as at a boot.
+  static bool is_temporary_path(const std::string& path) {
+    return model::is_in_folder(path, "/tmp") || model::is_in_folder(path, "/var/tmp");
+  }
+
   asio::awaitable<Status> check_binds() {
     std::set<PathKind> writable;
     const std::vector<model::Mount> all = wanted();
@@ -329,6 +335,12 @@ class MountsStep final : public ContainerStep {
       }
       const bool will_be_made =
           *there == PathKind::missing && mount.bind && mount.bind->create_mountpoint;
+      if (will_be_made && is_expected(mount.source) && !is_temporary_path(mount.source)) {
+        co_return fail(ErrorKind::unavailable,
+                       "waiting for " + mount.source + ", which has vanished from " +
+                           container_.node.options.hostname +
+                           "; mount its disk, or create the folder to start empty");
+      }
       if (!mount.read_only) writable.insert(will_be_made ? PathKind::folder : *there);
       if (*there != PathKind::missing || will_be_made) continue;
       co_return fail(ErrorKind::invalid,

@@ -286,6 +286,21 @@ def test_a_bound_folder_is_one_tree_on_one_node(cluster, client, tmp_path):
     assert has_its_data_after_a_drain(cluster, f"{stack}_get", tasks)
 
 
+def test_a_task_waits_for_a_folder_whose_disk_is_not_mounted(cluster):
+    for node in cluster:
+        node.shell("mount -t tmpfs none /mnt && mkdir /mnt/disk && mount -t tmpfs none /mnt/disk")
+    bind = {"type": "bind", "source": "/mnt/disk/db", "target": "/v", "bind": {"create_host_path": True}}
+    deploy("skep", "disk", {"db": {"volumes": [bind]}})
+    tasks = running("disk_db")
+    inside(tasks[0], "touch /v/rows")
+    node = cluster.node_of(tasks[0])
+    node.shell("mount -t tmpfs none /mnt/disk")
+    node1.docker("service update -d --force disk_db")
+    node1.wait_for_task("disk_db", f"waiting for /mnt/disk/db, which has vanished from {node.name}")
+    node.shell("umount /mnt/disk")
+    assert inside(running("disk_db", other_than=tasks)[0], "ls /v") == "rows"
+
+
 @BOTH_CLIENTS
 def test_replicas_that_read_a_bind_run_only_where_its_files_are(cluster, client, tmp_path):
     def deploy_with(constraints, **options):
