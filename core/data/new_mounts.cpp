@@ -180,14 +180,14 @@ Status check_not_ruled_out(const store::View& view, const ServiceSpec& before,
   return {};
 }
 
-// Fails if a new bind has its files on another node than `held`, which may be null, or than another new bind. A
-// placement group knows only the binds that its own members have written to.
+// Fails if a bind has its files on another node than `held`, which may be null, or than another bind, and either
+// is new. A placement group knows only the binds that its own members have written to.
 Status check_binds_are_with(const store::View& view, const ServiceSpec& spec,
                             const std::set<std::string>& names, DataRow held) {
   for (const std::string& path : model::data_binds(spec.task, spec.labels)) {
     const std::string name = model::data_name(path);
-    if (!names.contains(name) || !model::shares_volumes(spec) || is_known_as_share(view, name))
-      continue;
+    const bool meets_anew = names.contains(name) || (held && names.contains(held->name));
+    if (!meets_anew || !model::shares_volumes(spec) || is_known_as_share(view, name)) continue;
     const std::vector<DataRow> rows = in_tree_of(view, name);
     const auto is_elsewhere = [&](const DataRow& row) { return row->node != rows.front()->node; };
     if (rows.empty() || std::ranges::any_of(rows, is_elsewhere)) continue;

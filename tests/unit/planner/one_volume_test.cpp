@@ -454,3 +454,7 @@ TEST_CASE("no task sees other files than its mount's last writer has left") {
   CHECK(starts_with_data > 3 * seeds);
   CHECK(refusals > 0);
 }
+
+TEST_CASE("a new volume that is elsewhere than the files of an old bind is refused") {
+  VolumeDay(2234).run();
+}
