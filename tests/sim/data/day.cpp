@@ -542,7 +542,14 @@ class Day {
         return one.second.spec->owner == spec->owner && model::shares_volumes(*spec) &&
                view().node(one.second.task.node)->spec.availability == NodeAvailability::pause;
       };
+      // backups.md: only a person deletes the spare copy that their move has left.
+      const auto has_spare = [&](const model::Mount& mount) {
+        return std::ranges::any_of(
+            data::copies_in_the_way(view(), mount.source),
+            [](const auto& one) { return one.second.state == model::DataCopy::State::spare; });
+      };
       if (task->wanted() && !task->node && !task->slot.node && !is_one_off(*spec) &&
+          std::ranges::none_of(spec->task.container.mounts, has_spare) &&
           std::ranges::none_of(machines_.containers, holds_group) &&
           !ledger_.has_had_data(spec->owner) &&
           std::ranges::all_of(spec->task.container.mounts, is_folder))
