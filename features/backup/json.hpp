@@ -99,7 +99,7 @@ void fields(auto& field, Is<Step> auto& value) {
   field("OuterBind", value.outer_bind);
   field("IsUnasked", value.is_unasked);
   field("IsLeftover", value.is_leftover);
-  field("IsLost", value.is_lost);
+  field("Loss", value.loss);
 }
 
 void fields(auto& field, Is<Moment> auto& value) {

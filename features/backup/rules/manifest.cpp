@@ -35,7 +35,9 @@ const Entry* previous_entry(const Manifest& previous, const Step& step) {
 // Returns the step's new copy, or nullopt if there is nothing to save, or why it has failed.
 Result<std::optional<Copy>> judge(const Step& step, const Outcomes& outcomes, const Entry* before) {
   const bool leaves_nothing = step.is_leftover && !before;
-  if (leaves_nothing && step.is_lost) return std::nullopt;
+  if (!step.loss.empty() && !leaves_nothing && step.obstacle.empty())
+    return fail(ErrorKind::not_found, step.loss);
+  if (!step.loss.empty() && leaves_nothing && !step.reader) return std::nullopt;
   const auto found = outcomes.find(step.item.key());
   if (found == outcomes.end())
     return fail(ErrorKind::unavailable, step.obstacle.empty() ? "it wasn't read" : step.obstacle);
@@ -103,7 +105,7 @@ void add_moment(const Moment& moment, const Outcomes& outcomes, const Manifest& 
 bool needs_previous(const SavePlan& plan, const Outcomes& outcomes) {
   const auto is_unusual = [&](const Step& step) {
     const auto found = outcomes.find(step.item.key());
-    return step.has_old_dump || found == outcomes.end() ||
+    return step.has_old_dump || !step.loss.empty() || found == outcomes.end() ||
            found->second.kind != Outcome::Kind::saved;
   };
   return std::ranges::any_of(

@@ -53,10 +53,13 @@ class SavePlanner {
               .outer_bind = outer_bind(view_, item.folder()),
               .is_unasked = holding.is_unasked,
               .is_leftover = holding.is_unasked && !is_used(view_, item),
-              .is_lost = holding.is_lost};
+              .loss = holding.is_lost ? loss_of(item) : ""};
+    if (!data::is_in_cluster(view_.node(item.node)) && holding.is_lost) step.reader = {};
     if (item.kind == Item::Kind::shared) choose_reader(holding, tasks, step);
     for (const model::ServiceMount& mount : item.mounts) add_commands(mount, tasks, step);
     std::string why = obstacle(holding);
+    // A task may have written to a leftover since its loss, so a node that is still there is asked.
+    if (why.empty() && !(step.is_leftover && step.reader)) why = step.loss;
     if (why.empty() && item.method == Method::stop) why = reason_not_to_stop(tasks);
     if (!why.empty()) {
       step.obstacle = why;
@@ -121,9 +124,13 @@ class SavePlanner {
     if (holding.is_unasked && model::is_in_folder(repository_on(view_, item.node), item.folder()))
       return "it contains the repository; move that, or leave it out with skep.backup.exclude";
     const store::Row<model::Node> node = view_.node(item.node);
+    return data::is_in_cluster(node) && node->is_down() ? "its node is down" : "";
+  }
+
+  std::string loss_of(const Item& item) const {
+    const store::Row<model::Node> node = view_.node(item.node);
     const std::string forget =
         fmt::format("or give it up with `skep volume forget {}@{}`", item.name, item.hostname);
-    if (!holding.is_lost) return node && node->is_down() ? "its node is down" : "";
     if (node && !node->has_left()) return "its node has lost it; restore it, " + forget;
     return "its node has left the cluster; restore it with --substitute, " + forget;
   }

@@ -41,7 +41,7 @@ struct Step {
   bool is_unasked = false;   // see Holding
   // No label asks for it, and no service uses it. If it is gone before it has a copy, nobody need decide.
   bool is_leftover = false;
-  bool is_lost = false;
+  std::string loss{};  // how it was lost, with a way out; empty: it isn't lost
 };
 
 // Items that are read as they were at one time, such as a database's files and its log.
