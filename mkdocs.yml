@@ -39,6 +39,7 @@ nav:
       - guides/deploy-compose.md
       - guides/one-off.md
       - guides/ci.md
+      - guides/secrets-in-git.md
       - guides/https.md
       - guides/protect-a-page.md
       - guides/behind-cloudflare.md
@@ -48,6 +49,8 @@ nav:
       - guides/why-does-it-fail.md
       - guides/old-log.md
       - guides/database.md
+      - guides/upgrade-postgres.md
+      - guides/rotate-a-password.md
       - guides/staging.md
       - guides/clustered-program.md
       - guides/placement-groups.md

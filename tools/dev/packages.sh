@@ -270,7 +270,14 @@ fetch_peer() {
   micromamba create -qy --no-deps --override-channels -c conda-forge -p "$PWD/out/$1" "$2" >&2 || not_fetched "$2"
 }
 
-# A compiler that has the headers of macOS. Unlike the other peers, it needs its dependencies.
+# A later major version than Debian's, to upgrade to. It needs its dependencies.
+fetch_postgresql() {
+  [[ ! -x out/postgresql/bin/postgres ]] || return 0
+  type -P micromamba >/dev/null || { not_fetched "PostgreSQL 18 without micromamba"; return; }
+  micromamba create -qy --override-channels -c conda-forge -p "$PWD/out/postgresql" postgresql=18 >&2 || not_fetched "PostgreSQL 18"
+}
+
+# A compiler that has the headers of macOS. It needs its dependencies too.
 fetch_zig() {
   [[ ! -x out/zig/bin/zig ]] && type -P micromamba >/dev/null || return 0
   micromamba create -qy --override-channels -c conda-forge -p "$PWD/out/zig" zig=0.15 >&2 || not_fetched zig

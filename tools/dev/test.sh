@@ -78,6 +78,9 @@ usual_tests() {
     fetch_prometheus
     fetch_peer oauth2-proxy oauth2-proxy=7
     fetch_peer seaweedfs seaweedfs=4 weed
+    fetch_peer sops go-sops=3 sops
+    fetch_peer age age=1
+    fetch_postgresql
     python3 -B tests/support/apps/more_images.py
     install_missing "$site_packages"
     install_missing "sanitizers: libclang-rt-$clang-dev llvm-$clang"
