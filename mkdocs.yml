@@ -79,7 +79,7 @@ nav:
       - reference/compose-keys.md
       - reference/ports-and-files.md
       - Applications:
-          [reference/compose.md, reference/stacks.md, reference/secrets.md, reference/registries.md, reference/images.md,
+          [reference/compose.md, reference/deploys.md, reference/stacks.md, reference/secrets.md, reference/registries.md, reference/images.md,
            reference/run.md, reference/containers.md]
       - Networks: [reference/networks.md, reference/https.md, reference/https-rules.md, reference/https-proxy.md, reference/node-networks.md, reference/macvlan.md]
       - Storage:

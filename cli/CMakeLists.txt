@@ -43,7 +43,7 @@ target_compile_definitions(skep_cli_commands PUBLIC SKEP_VERSION="${SKEP_VERSION
 skep_library(skep_cli_features SOURCES features.cpp LINK skep_cli_commands skep_all_feature_cli)
 
 skep_library(skep_cli_stack
-  SOURCES stack/commands.cpp stack/project_files.cpp stack/rollout.cpp
+  SOURCES stack/commands.cpp stack/project_files.cpp stack/watch.cpp
     stack/builds.cpp stack/folder_archive.cpp stack/folders.cpp stack/project_folder.cpp stack/upload_names.cpp
   LINK skep_cli_features skep_cli_commands skep_compose PRIVATE_LINK nlohmann_json::nlohmann_json LibArchive::LibArchive OpenSSL::Crypto)
 

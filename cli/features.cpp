@@ -4,6 +4,7 @@
 
 #include "features/backup/feature.hpp"
 #include "features/https/feature.hpp"
+#include "features/image_notices/feature.hpp"
 #include "features/notify/feature.hpp"
 #include "features/one_off/feature.hpp"
 #include "features/plugins/feature.hpp"
@@ -13,7 +14,8 @@ namespace skep {
 
 const std::vector<const CliFeature*>& cli_features() {
   static const std::vector<const CliFeature*> all = {
-      &https::kCli, &backup::kCli, &one_off::kCli, &notify::kCli, &plugins::kCli, &standby::kCli,
+      &https::kCli,   &backup::kCli,  &one_off::kCli,       &notify::kCli,
+      &plugins::kCli, &standby::kCli, &image_notices::kCli,
   };
   return all;
 }

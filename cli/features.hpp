@@ -45,9 +45,8 @@ struct CliFeature {
   void (*add_plugin_commands)(cli::Command group, const cli::Daemon& daemon) = nullptr;
   // At least one example for the --help of each command, in the format of Grammar::add_examples().
   std::string_view examples{};
-  // Its label that requires ports (FeatureLabel::required_ports). A deploy that changes the label
-  // waits for the tasks to check those ports.
-  std::string_view ports_label{};
+  // Backs up a stack's data for `skep stack deploy --backup`, and returns the backup's id.
+  Result<std::string> (*save_stack)(const cli::Daemon& daemon, const std::string& stack) = nullptr;
   // Prints what the user should know after a deploy. An error makes the deploy fail, without a rollback.
   Status (*after_deploy)(const cli::Daemon& daemon, const Deployed& deployed) = nullptr;
   // Prints what an upgrade to a version with this feature level will change, before any node restarts.

@@ -13,7 +13,6 @@
 #include "core/base/base64.hpp"
 #include "core/model/label_settings.hpp"
 #include "core/model/stack.hpp"
-#include "core/rules/image_reference.hpp"
 #include "core/rules/network_attachments.hpp"
 #include "core/rules/networks.hpp"
 
@@ -23,7 +22,7 @@ namespace {
 // Removes the labels that a deploy adds, and then `labels` itself if it is empty.
 void drop_own_labels(Json& object) {
   if (!object.contains("labels")) return;
-  for (const char* own : {model::kStackLabel, model::kOriginalNameLabel, kImageLabel})
+  for (const char* own : {model::kStackLabel, model::kOriginalNameLabel, model::kStackImageLabel})
     object["labels"].erase(own);
   if (object["labels"].empty()) object.erase("labels");
 }
@@ -194,10 +193,7 @@ class Exporter {
   Json export_service(const Json& spec) {
     const Json &task = spec.at("TaskTemplate"), &container = task.at("ContainerSpec");
     Json out, labels = spec.at("Labels");
-    const std::string image = container.at("Image"), written = labels.value(kImageLabel, image);
-    out["image"] = model::full_image_name(image).starts_with(model::full_image_name(written) + "@")
-                       ? written
-                       : image;
+    out["image"] = container.at("Image");
     export_process(container, out);
     export_dependencies(labels, out);
     const std::string owner = labels.value(std::string(model::kNetworkOfLabel), "");

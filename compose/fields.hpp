@@ -25,9 +25,6 @@ void write_fields(std::span<const Field> fields, const Node& from, Json& to);
 // values are left out, but 0 and false are kept.
 void read_fields(std::span<const Field> fields, const Json& from, Json& to);
 
-// The service label that records the image's name as it is written in the Compose file.
-inline constexpr const char* kImageLabel = "com.docker.stack.image";
-
 inline constexpr Field kContainerFields[] = {
     {"entrypoint", "/Command"},
     {"command", "/Args"},

@@ -231,6 +231,8 @@ Status complete(Project& project, const std::vector<std::string>& profiles, cons
     SKEP_TRY(read_env_files(service, "env_file", "environment", scope, disk));
     SKEP_TRY(read_env_files(service, "label_file", "labels", scope, disk));
     SKEP_TRY(add_defaults(service, scope));
+    for (const Node& variable : service["environment"])
+      SKEP_TRY(refuse_ciphertext(variable.at, variable.text));
   }
   for (const char* section : {"networks", "volumes", "configs", "secrets"})
     SKEP_TRY(keep_used(project, section));
@@ -323,6 +325,7 @@ class Loader {
     if (files[0] != "-") scope.folder = Path(files[0]).parent_path();
     SKEP_TRY(read_variables(env_files, scope));
     SKEP_TRY_ASSIGN(project.name, choose_name(files, scope));
+    if (options_.reads_name_only) return project;
     scope.variables["COMPOSE_PROJECT_NAME"] = project.name;
     SKEP_TRY_ASSIGN(project.tree, read_project(files, scope, {}));
     project.folder = scope.folder;

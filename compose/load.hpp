@@ -57,6 +57,7 @@ struct LoadOptions {
   Variables variables{};                  // the shell's variables, which override the env files
   std::vector<std::string> profiles{};    // none: COMPOSE_PROFILES
   std::string name{};                     // empty: COMPOSE_PROJECT_NAME, `name:`, or the folder's
+  bool reads_name_only = false;           // so the file's other variables needn't be set
 };
 
 // A mount, a config or a secret of a service that is deployed.

@@ -103,7 +103,8 @@ Result<std::string> data_of(const Translator& stack, const Node& file) {
   if (!file["environment"])
     return fail(ErrorKind::invalid, file.key + " needs a file, an environment or external: true");
   const auto found = stack.project.variables.find(file.take("environment").text);
-  if (found != stack.project.variables.end()) return found->second;
+  if (found != stack.project.variables.end())
+    return refuse_ciphertext(file.at, found->second).map([&] { return found->second; });
   return fail(ErrorKind::invalid, "the variable " + file["environment"].text +
                                       " needs a value; set it in the environment or in .env");
 }

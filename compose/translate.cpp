@@ -294,7 +294,11 @@ Status translate_service(Translator& stack, const Node& node, std::vector<Build>
     builds.push_back(std::move(build));
   }
   spec["Name"] = stack.fitted(stack.scoped(node.key));
-  container["Image"] = labels[kImageLabel] = image;
+  container["Image"] = labels[model::kStackImageLabel] = image;
+  if (model::is_among(node["pull_policy"].text, "missing if_not_present never")) {
+    node.take("pull_policy");
+    stack.deploy["KeepsDigest"] += spec["Name"];
+  }
   for (const auto step : {&translate_labels, &decide_written_for, &translate_task, &translate_mode,
                           &translate_restart, &translate_dependencies, &translate_container,
                           &translate_network_attachments, &translate_ports, &translate_mounts})

@@ -125,11 +125,17 @@ std::string Scope::resolve(const std::string& path) const {
   return model::clean_path(path.starts_with('/') ? path : folder + "/" + path);
 }
 
+Status refuse_ciphertext(const Position& at, std::string_view text) {
+  if (text.find("ENC[AES256_GCM,data:") == text.npos) return {};
+  return at.refuse("this value is still encrypted; run `sops exec-env FILE 'skep ...'`");
+}
+
 Status interpolate(Node& tree, const Scope& scope) {
   for (Node& child : tree.children) SKEP_TRY(interpolate(child, scope));
   const Expansion expansion{scope, scope.variables, tree.at};
+  const bool has_variable = tree.text.find('$') != tree.text.npos;
   SKEP_TRY_ASSIGN(tree.text, expansion.expand(tree.text));
-  return {};
+  return has_variable ? refuse_ciphertext(tree.at, tree.text) : Status();
 }
 
 Status parse_env_file(const std::string& name, std::string_view text, EnvFormat format,

@@ -24,6 +24,9 @@ struct Scope {
   std::string resolve(const std::string& path) const;
 };
 
+// Fails if `text` has a value of a file that sops has encrypted. Errors: invalid.
+Status refuse_ciphertext(const Position& at, std::string_view text);
+
 // Replaces the variables in all values of the tree. An unset variable is empty, and adds a warning.
 // Errors: invalid.
 Status interpolate(Node& tree, const Scope& scope);

@@ -15,7 +15,7 @@ skep_library(skep_model
     rules/allowed_clients.cpp rules/constraint.cpp rules/docker_paths.cpp rules/features.cpp rules/files.cpp rules/generic_resources.cpp
     rules/host_grants.cpp rules/image_reference.cpp rules/local_volumes.cpp rules/log_drivers.cpp rules/modes.cpp
     rules/mounts.cpp rules/network_attachments.cpp rules/networks.cpp rules/platforms.cpp rules/plugins.cpp
-    rules/redaction.cpp rules/roles.cpp rules/scopes.cpp rules/service_warnings.cpp rules/system_objects.cpp
+    rules/redaction.cpp rules/roles.cpp rules/scopes.cpp rules/service_warnings.cpp rules/serving.cpp rules/system_objects.cpp
     rules/task_templates.cpp rules/ties.cpp rules/validate.cpp rules/volume_steps.cpp
   LINK skep_feature_level skep_no_feature_rules)
 if(SKEP_CLIENT)
@@ -33,8 +33,8 @@ skep_library(skep_planner
   SOURCES
     requests/feature_level.cpp requests/file_requests.cpp requests/image_requests.cpp requests/network_requests.cpp
     requests/job_requests.cpp requests/joins.cpp requests/node_claims.cpp requests/recovery.cpp requests/requests.cpp requests/rollout_requests.cpp
-    requests/stack_plans.cpp requests/stack_requests.cpp requests/stack_rights.cpp requests/user_requests.cpp requests/volume_requests.cpp
-    planner/addresses.cpp planner/data_paths.cpp planner/deadlines.cpp planner/dependencies.cpp planner/evictions.cpp
+    requests/deploys.cpp requests/stack_plans.cpp requests/stack_requests.cpp requests/stack_rights.cpp requests/user_requests.cpp requests/volume_requests.cpp
+    planner/addresses.cpp planner/data_paths.cpp planner/deadlines.cpp planner/dependencies.cpp planner/deploys.cpp planner/evictions.cpp
     planner/feature_level.cpp planner/log_nodes.cpp planner/node_keys.cpp planner/placement.cpp planner/planner.cpp
     planner/restarts.cpp
     planner/groups.cpp planner/root_rotation.cpp planner/schedules.cpp planner/services.cpp planner/updates.cpp

@@ -4,6 +4,7 @@
 
 #include "features/backup/feature.hpp"
 #include "features/https/feature.hpp"
+#include "features/image_notices/feature.hpp"
 #include "features/notify/feature.hpp"
 #include "features/one_off/feature.hpp"
 #include "features/plugins/feature.hpp"
@@ -13,8 +14,8 @@ namespace skep {
 
 const std::vector<const DaemonFeature*>& daemon_features() {
   static const std::vector<const DaemonFeature*> all = {
-      &https::kDaemon,  &backup::kDaemon,  &one_off::kDaemon,
-      &notify::kDaemon, &plugins::kDaemon, &standby::kDaemon,
+      &https::kDaemon,   &backup::kDaemon,  &one_off::kDaemon,       &notify::kDaemon,
+      &plugins::kDaemon, &standby::kDaemon, &image_notices::kDaemon,
   };
   return all;
 }

@@ -325,6 +325,7 @@ LOOP = re.compile(r"\b(while|for|do|until)\b")
 LOOP_LINES = 8
 # Sleeps that guess no time, with the reason.
 SLEEPS_ALLOWED = {
+    "sleep_for(regular - base::mono_time())": "a health check's interval",
     "sleep_for(base::until_next(options_.disk_period))": "the period of a loop that is longer than LOOP_LINES",
     "sleep_for(kConfirmPause)": "drift counts only if a second check, after this pause, finds it too",
     "sleep_for(backoff)": "the pause before a retry, whose loop is the caller's",

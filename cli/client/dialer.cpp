@@ -221,13 +221,15 @@ Result<Connection> Dialer::choose() {
       std::fprintf(stderr, "WARNING: skipping %s\n", model::printable(warning).c_str());
     return false;
   };
+  // The services with the id "-". It needs a leader, and every user may ask for it.
+  constexpr const char* kProbe = "/services?filters=%7B%22id%22%3A%5B%22-%22%5D%7D";
   enum class Chance : uint8_t { leaderless, refusing, silent };  // the best first
   std::multimap<Chance, size_t> again;
   for (size_t step = 0; step < addresses_.size(); ++step) {
     const size_t index = (current_ + step) % addresses_.size();
     Result<Connection> made = dial(addresses_[index], kHastyTimeout);
     const bool is_up = made.has_value();
-    if (is_up) made = probed(std::move(*made), addresses_[index], kind_, kHastyTimeout, "/swarm");
+    if (is_up) made = probed(std::move(*made), addresses_[index], kind_, kHastyTimeout, kProbe);
     if (adopt(index, made)) return made;
     if (made.error().kind == ErrorKind::deadline) {
       again.emplace(is_up ? Chance::leaderless : Chance::silent, index);

@@ -199,9 +199,10 @@ Result<PlatformImage> ImageFiles::add_image(const std::string& config,
 
 Result<PushedImage> ImageFiles::push(const Daemon& daemon, const std::string& stack,
                                      const std::string& name,
-                                     const std::vector<PlatformImage>& platforms) const {
+                                     const std::vector<PlatformImage>& platforms,
+                                     Origin origin) const {
   std::set<std::string> all;
-  std::string query = "stack=" + url_escape(stack);
+  std::string query = "stack=" + url_escape(stack) + (origin == Origin::build ? "&built=1" : "");
   for (const PlatformImage& image : platforms) {
     all.insert(image.blobs.begin(), image.blobs.end());
     model::append_item(query, "&",

@@ -73,9 +73,12 @@ class ImageFiles {
   Result<PlatformImage> add_image(const std::string& config,
                                   const std::vector<std::string>& layers);
 
-  // Stores `platforms` on the managers as the image `name` for `stack`. Errors: those of the daemon.
+  // Stores `platforms` on the managers as the image `name` for `stack`. A build belongs to that stack.
+  // Errors: those of the daemon.
+  enum class Origin : uint8_t { files, build };
   Result<PushedImage> push(const Daemon& daemon, const std::string& stack, const std::string& name,
-                           const std::vector<PlatformImage>& platforms) const;
+                           const std::vector<PlatformImage>& platforms,
+                           Origin origin = Origin::files) const;
 
  private:
   struct Blob {

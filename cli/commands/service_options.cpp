@@ -532,11 +532,7 @@ void ServiceOptions::apply_defaults(Json& spec) const {
     spec[Json::json_pointer(path)] = defaults;
   };
   const Json restart = {{"Condition", "any"}, {"Delay", 5 * kNsPerSecond}, {"MaxAttempts", 0}};
-  const Json update = {{"Parallelism", 1},
-                       {"FailureAction", "pause"},
-                       {"Monitor", 5 * kNsPerSecond},
-                       {"MaxFailureRatio", 0},
-                       {"Order", "stop-first"}};
+  const Json update = {{"Parallelism", 1}, {"Monitor", 5 * kNsPerSecond}, {"MaxFailureRatio", 0}};
   start("/TaskTemplate/RestartPolicy", restart);
   start("/UpdateConfig", update);
   start("/RollbackConfig", update);

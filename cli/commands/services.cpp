@@ -393,8 +393,9 @@ Result<int> update(const ServiceOptions& options, const Strings& given, const st
   const Status pinned = resolves ? pin_image(daemon, headers, spec) : Status();
   std::string query = headers.empty() ? "&registryAuthFrom=spec" : "";
   if (options.canary) query += "&canary=" + std::to_string(*options.canary);
-  SKEP_TRY(send_update(daemon, service, spec, query, headers, pinned));
-  return report_service(daemon, name, options.detach, {.quiet = options.quiet});
+  SKEP_TRY(send_update(daemon, service, spec, query + "&rollback-on-failure=1", headers, pinned));
+  return report_service(daemon, name, options.detach,
+                        {.quiet = options.quiet, .fails_if_undone = true});
 }
 
 void add_job_run(const Command& group, const Daemon& daemon) {

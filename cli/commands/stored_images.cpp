@@ -123,6 +123,8 @@ Result<int> list_stored_images(const ListingOptions& listing, bool no_trunc, con
     row["ID"] = name + "@" + digest;
     row["Name"] = image.value("Replaced", false) ? name + " (replaced)" : name;
     row["Stack"] = text_at(image, "/Stack");
+    if (const std::string stack = text_at(image, "/BuiltFor"); row["Stack"] == "" && !stack.empty())
+      row["Name"] = text_at(row, "/Name") + " (built by " + stack + ")";
     row["Digest"] = no_trunc ? digest : short_id(digest);
     Strings platforms;
     for (const Json& one : array_at(image, "/Platforms")) platforms.push_back(text_at(one, ""));

@@ -190,6 +190,9 @@ constexpr OptionRow kClusterOptions[] = {
      "Encrypt all overlays and published ports between nodes (true|false)"},
     {"--hold-feature-level", Takes::flag, "/Orchestration/HoldFeatureLevel",
      "Keep new features off, so that upgraded managers can go back (true|false)"},
+    {"--image-check", Takes::flag, "/Orchestration/ImageCheck",
+     "Ask the registries each day whether the services' tags have moved (true|false; default "
+     "true)"},
     {"--metrics-port", Takes::number, "/MetricsPort",
      "TCP port on which every node serves metrics to clients with a token, such as 9323 (0: none)"},
     {"--log-driver", Takes::text, "/TaskDefaults/LogDriver",

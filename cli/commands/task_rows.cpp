@@ -223,37 +223,47 @@ Status print_tasks(const Daemon& daemon, const Json& tasks, const TaskListOption
   return printed;
 }
 
-void print_last_failures(const Daemon& daemon, const Json& tasks, const TaskListOptions& options) {
+std::string last_lines_text(const Daemon& daemon, const Json& task, const std::string& which,
+                            const TaskListOptions& options) {
   constexpr size_t kLineCharactersMax = 200;
+  const Result<std::string> output = last_output(daemon, task);
+  if (output && output->empty()) return "";
+  std::string text = "\nLast lines of the " + which + " " +
+                     TaskNames(daemon, !options.no_resolve).task(task) + "." +
+                     short_id(text_at(task, "/ID")) + ":\n";
+  std::istringstream lines(output ? *output : "(" + output.error().message + ")");
+  for (std::string line; std::getline(lines, line);) {
+    if (line.ends_with('\r')) line.pop_back();
+    std::ranges::replace(line, '\t', ' ');
+    line = model::printable(line);
+    text += "  " + (options.no_trunc ? line : ellipsis(line, kLineCharactersMax)) + "\n";
+  }
+  // The text is the C library's, in the output of the user's program.
+  if (output && output->find("ead-only file system") != std::string::npos && has_files(task))
+    text += "If it writes to a ./file of its Compose file, add :rw to that mount.\n";
+  return text;
+}
+
+std::string last_failures_text(const Daemon& daemon, const Json& tasks,
+                               const TaskListOptions& options) {
   const auto has_failed = [](const Json& task) {
     return text_at(task, "/Status/State") == "failed";
   };
-  std::fflush(stdout);
-  TaskNames names(daemon, !options.no_resolve);
-  const auto print = [&](const Json& task, const std::string& which) {
-    const Result<std::string> output = last_output(daemon, task);
-    if (output && output->empty()) return;
-    std::string text = "\nLast lines of the " + which + " " + names.task(task) + "." +
-                       short_id(text_at(task, "/ID")) + ":\n";
-    std::istringstream lines(output ? *output : "(" + output.error().message + ")");
-    for (std::string line; std::getline(lines, line);) {
-      if (line.ends_with('\r')) line.pop_back();
-      std::ranges::replace(line, '\t', ' ');
-      line = model::printable(line);
-      text += "  " + (options.no_trunc ? line : ellipsis(line, kLineCharactersMax)) + "\n";
-    }
-    // The text is the C library's, in the output of the user's program.
-    if (output && output->find("ead-only file system") != std::string::npos && has_files(task))
-      text += "If it writes to a ./file of its Compose file, add :rw to that mount.\n";
-    std::fputs(text.c_str(), stderr);
-  };
   const auto firsts =
       latest_by_service(tasks, [](const Json& task) { return flag_at(task, "/FirstFailure"); });
+  std::string text;
   for (const auto& [service, task] : latest_by_service(tasks, has_failed)) {
     const auto first = firsts.find(service);
-    if (first != firsts.end() && first->second != task) print(*first->second, "first failed task");
-    print(*task, "failed task");
+    if (first != firsts.end() && first->second != task)
+      text += last_lines_text(daemon, *first->second, "first failed task", options);
+    text += last_lines_text(daemon, *task, "failed task", options);
   }
+  return text;
+}
+
+void print_last_failures(const Daemon& daemon, const Json& tasks, const TaskListOptions& options) {
+  std::fflush(stdout);
+  std::fputs(last_failures_text(daemon, tasks, options).c_str(), stderr);
 }
 
 Result<std::string> task_filters(const Strings& filters, const std::string& key,

@@ -50,6 +50,11 @@ Status print_tasks(const Daemon& daemon, const Json& tasks, const TaskListOption
 // For each service among `tasks`, prints the last log lines of its most recently failed task, or
 // why they can't be read. They go to stderr, so that stdout has the same table as docker's.
 void print_last_failures(const Daemon& daemon, const Json& tasks, const TaskListOptions& options);
+// The text that it prints, and that for one task, which it calls `which`.
+std::string last_failures_text(const Daemon& daemon, const Json& tasks,
+                               const TaskListOptions& options);
+std::string last_lines_text(const Daemon& daemon, const Json& task, const std::string& which,
+                            const TaskListOptions& options);
 
 // Builds the API's task filters: the user's `filters`, plus a filter for the services or nodes
 // listed in `owners`. `key` says which they are: "service" or "node".

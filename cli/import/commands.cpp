@@ -35,7 +35,7 @@ std::string stack_in(const Json& spec) {
 }
 
 // Creates one service in skep. It uses the API for deploying stacks, because that API can store a
-// job service without running it. If `query` is "?dry-run=1", only checks that skep accepts `spec`
+// job service without running it. If `query` is "&dry-run=1", only checks that skep accepts `spec`
 // and `networks`.
 Status deploy_alone(const Daemon& skep, const Json& spec, const std::string& login,
                     const std::string& query, const Json& networks = Json::array()) {
@@ -44,7 +44,8 @@ Status deploy_alone(const Daemon& skep, const Json& spec, const std::string& log
   body["Services"] += spec;
   body["RegistryAuth"][text_at(spec, "/Name")] = login;
   const std::string stack = stack_in(spec).empty() ? kImportName : stack_in(spec);
-  SKEP_TRY(skep.post("/skep/v1/stacks/" + url_escape(stack) + "/deploy" + query, body));
+  SKEP_TRY(
+      skep.post("/skep/v1/stacks/" + url_escape(stack) + "/deploy?no-rollback=1" + query, body));
   return {};
 }
 
@@ -191,7 +192,7 @@ class Import {
     }
     Json stand_in = Json::parse(R"({"TaskTemplate":{"ContainerSpec":{"Image":"none"}}})");
     stand_in["Name"] = kImportName;  // a deploy needs a service
-    SKEP_TRY(deploy_alone(skep_, stand_in, "", "?dry-run=1", Json::array({spec})));
+    SKEP_TRY(deploy_alone(skep_, stand_in, "", "&dry-run=1", Json::array({spec})));
     return spec;
   }
 
@@ -221,7 +222,7 @@ class Import {
     trial["EndpointSpec"]["Ports"] = array_at(state, "/Ports");
     for (const char* key : {"Configs", "Secrets"})
       trial["TaskTemplate"]["ContainerSpec"][key] = nullptr;
-    SKEP_TRY(deploy_alone(skep_, trial, "", "?dry-run=1"));
+    SKEP_TRY(deploy_alone(skep_, trial, "", "&dry-run=1"));
     for (Json& attachment : networks) {
       SKEP_TRY_ASSIGN(const Json network,
                       swarm_.get("/networks/" + url_escape(text_at(attachment, "/Target"))));

@@ -22,7 +22,7 @@ namespace {
 
 // Bounds for the pause between two polls of the daemon. Within them, each pause lasts as long as
 // the preceding poll took, so that polling doesn't keep a slow manager busy.
-constexpr int64_t kPollRestMsMin = 200;
+constexpr int64_t kPollRestMsMin = 100;
 constexpr int64_t kPollRestMsMax = 2000;
 // Ctrl-C is normally handled between two polls of the daemon. If a poll takes longer than this, as
 // when the connection has died, Ctrl-C ends the program at once instead.
@@ -158,6 +158,7 @@ Result<ProgressEnd> show_progress(const std::function<Result<ProgressStep>()>& p
 Status wait_until_converged(const Daemon& daemon, const std::string& service,
                             const ConvergeOptions& options) {
   Progress progress;
+  std::string undone;  // the message of the rollback that has taken the update back
   const auto poll = [&]() -> Result<ProgressStep> {
     SKEP_TRY_ASSIGN(const Json found,
                     daemon.get("/services/" + url_escape(service) + "?insertDefaults=false"));
@@ -168,9 +169,15 @@ Status wait_until_converged(const Daemon& daemon, const std::string& service,
     if (!failure.empty() && flag_at(found, "/JobStatus/Idle"))
       return ProgressStep{.end = ProgressEnd::failed, .failure = failure};
     SKEP_TRY_ASSIGN(const ProgressView view, fetch_view(daemon, service, found));
+    if (options.fails_if_undone && undone.empty() && view.update_state.starts_with("rollback"))
+      undone = view.update_message;
     return progress.step(view, now());
   };
   SKEP_TRY_ASSIGN(const ProgressEnd end, show_progress(poll, options));
+  if (!undone.empty())
+    return fail(ErrorKind::conflict, "the update of " + service +
+                                         " has failed, and was rolled back (" + undone +
+                                         "); see `skep service ps " + service + "`");
   if (end == ProgressEnd::waiting && !progress.converged()) {
     std::printf(
         "Operation continuing in background.\n"

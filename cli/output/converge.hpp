@@ -12,6 +12,7 @@
 #include "cli/clock.hpp"
 #include "cli/grammar/grammar.hpp"
 #include "cli/output/progress.hpp"
+#include "core/model/releases.hpp"
 
 namespace skep::cli {
 
@@ -27,18 +28,19 @@ struct WaitOptions {
     command.flag("-q,--quiet", quiet, "Don't show the progress");
     command.duration("--timeout", timeout_ns, "How long to wait; 0 for no limit (default 10m)");
   }
-  // When a wait that begins now must end.
-  model::WallTime deadline() const {
-    constexpr model::Nanoseconds kDefault = std::chrono::minutes(10);
+  model::Nanoseconds timeout() const {
     constexpr model::Nanoseconds kNever = std::chrono::hours(24 * 365);
-    const model::Nanoseconds limit(timeout_ns.value_or(kDefault.count()));
-    return now() + (limit.count() <= 0 ? kNever : std::min(limit, kNever));
+    const model::Nanoseconds limit(timeout_ns.value_or(model::kDeployTimeoutDefault.count()));
+    return limit.count() <= 0 ? kNever : std::min(limit, kNever);
   }
+  // When a wait that begins now must end.
+  model::WallTime deadline() const { return now() + timeout(); }
 };
 
 struct ConvergeOptions {
   bool quiet = false;
   bool awaits_run = false;  // waits for a scheduled job too, because the command has started a run
+  bool fails_if_undone = false;  // the command has begun an update, so a rollback is its failure
 };
 
 // Calls `poll` repeatedly and draws its lines, until it reports an end. Returns `succeeded`, or

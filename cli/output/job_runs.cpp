@@ -24,6 +24,7 @@ std::string last_run_text(const Json& service, model::WallTime now) {
 std::string next_run_text(const Json& service, model::WallTime now) {
   if (!is_scheduled(service)) return {};
   const model::WallTime next = model::time_or_unset(text_at(service, "/JobStatus/NextExecution"));
+  if (text_at(service, "/Spec/Labels/skep.schedule") == "off") return "off";
   if (!next) return "unknown";
   return next < now ? "overdue" : "in " + model::lower_case(human_duration(next - now));
 }

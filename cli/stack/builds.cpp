@@ -152,6 +152,13 @@ Result<std::map<std::string, std::string>> platforms_to_build(const compose::Bui
 
 // --- the builds
 
+// All that decides what a build makes.
+std::pair<Strings, std::string> recipe_of(const compose::Build& build) {
+  Strings arguments = build.arguments;
+  std::erase(arguments, "--tag=" + build.image);
+  return {arguments, build.input};
+}
+
 // The builds of one deploy for one platform.
 struct PlatformBuilds {
   const BuildRequest& request;
@@ -169,6 +176,13 @@ struct PlatformBuilds {
     for (const compose::Build& other : request.builds) {
       if (std::ranges::count(build.bases, other.image) > 0) SKEP_TRY(image_of(other));
     }
+    for (const compose::Build& other : request.builds) {
+      const auto twin = built.find(other.image);
+      if (twin == built.end() || !twin->second || recipe_of(other) != recipe_of(build)) continue;
+      say("image " + build.image + " is the same as " + other.image);
+      SKEP_TRY(tag(other.image, build.image));
+      return *(built[build.image] = twin->second);
+    }
     say("build image " + build.image + " for " + platform + " with " + builder.name);
     SKEP_TRY_ASSIGN(PlatformImage image, run(build, {}));
     if (image.architecture != architecture_in(platform)) {
@@ -181,6 +195,16 @@ struct PlatformBuilds {
                   builder.name + " has made an image for " + image.architecture);
     built[build.image] = image;
     return image;
+  }
+
+  // Another Dockerfile may begin FROM this name.
+  Status tag(const std::string& image, const std::string& name) const {
+    Strings words = builder.program;
+    words.insert(words.end(), {"tag", image, name});
+    SKEP_TRY_ASSIGN(const os::Exit exit,
+                    os::run({.arguments = words, .output = STDERR_FILENO}, {}));
+    if (exit.status != 0) return fail(ErrorKind::precondition, builder.name + " can't tag it");
+    return {};
   }
 
   // Runs the builder with these additional `options`, and reads the image from it.
@@ -256,7 +280,8 @@ Status build_images(const Daemon& daemon, const BuildRequest& request) {
     }
   }
   for (const auto& [name, platforms] : images) {
-    SKEP_TRY_ASSIGN(const PushedImage pushed, files.push(daemon, request.stack, name, platforms));
+    SKEP_TRY_ASSIGN(const PushedImage pushed,
+                    files.push(daemon, request.stack, name, platforms, ImageFiles::Origin::build));
     say(pushed.line);
   }
   return {};

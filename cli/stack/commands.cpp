@@ -19,7 +19,7 @@
 #include "cli/stack/builds.hpp"
 #include "cli/stack/folders.hpp"
 #include "cli/stack/project_files.hpp"
-#include "cli/stack/rollout.hpp"
+#include "cli/stack/watch.hpp"
 #include "cli/values.hpp"
 #include "compose/export.hpp"
 #include "compose/translate.hpp"
@@ -52,14 +52,14 @@ Result<Json> stack_objects(const Daemon& daemon, const std::string& stack, const
 
 // --- deploy, rollback and rm
 //
-// A deploy loads and translates the Compose file, builds images, sends the request, and watches the
-// tasks. If it fails, the failed tasks' logs are read before the deploy is undone.
+// A deploy loads and translates the Compose file, builds images, sends the request, and shows
+// what the leader makes of it.
 
 struct DeployOptions {
   ProjectOptions project;
   WaitOptions wait;
   Strings refill, keep;
-  bool prune = false, with_login = false, build = false, no_rollback = false;
+  bool prune = false, with_login = false, build = false, no_rollback = false, backup = false;
   std::optional<std::string> resolve_image, builder, message;
 };
 
@@ -134,14 +134,19 @@ class StackClient {
 
   // Sends `request` ("deploy?..." or "rollback?...") and prints what it changes in the stack. Field
   // values are shown only in a dry run, because a deploy's output often goes to a CI log.
-  Status send(const std::string& request, const Json& body) {
+  Status send(std::string request, const Json& body) {
     if (name_.empty()) return fail(ErrorKind::invalid, "a stack's name can't be empty");
-    SKEP_TRY_ASSIGN(tasks_before_, folded_tasks());
+    if (!options_.detach && !options_.dry_run) {
+      SKEP_TRY_ASSIGN(progress_before_, read_progress(daemon_, name_));
+    }
+    if (options_.timeout_ns)
+      request += "&timeout=" + std::to_string(options_.timeout().count()) + "ns";
     const std::string path = "/skep/v1/stacks/" + url_escape(name_) + "/" + request +
                              (options_.dry_run ? "&dry-run=1" : "");
     SKEP_TRY_ASSIGN(answer_, daemon_.exchange(Method::post, path, compact(body),
                                               {.timeout = kDeployAnswerWait}));
     for (const Json& warning : array_at(answer_, "/Warnings")) warn(text_at(warning, ""));
+    for (const Json& note : array_at(answer_, "/Notes")) tell("note: " + text_at(note, ""), stderr);
     bool any = false;
     for (const Json& change : array_at(answer_, "/Changes")) {
       if (text_at(change, "/Action") == "keep") continue;
@@ -155,67 +160,36 @@ class StackClient {
     return {};
   }
 
-  // Waits for the rollout that send() began. Returns the exit code. Errors: conflict if it fails.
-  Result<int> watch(Rollout::Kind kind) {
+  // Waits for the outcome of what send() began. Returns the exit code. Errors: conflict if it fails.
+  enum class Kind : uint8_t { deploy, rollback };
+  Result<int> watch(Kind kind) {
     if (options_.detach || options_.dry_run) return 0;
-    const model::WallTime deadline = options_.deadline();
-    Rollout rollout(kind, answer_["Changes"], tasks_before_, deadline);
-    rollout.expect_back(services_before_);
-    Json last_tasks;
-    const auto poll = [&]() -> Result<ProgressStep> {
-      Result<Json> tasks = folded_tasks({"_up-to-date=true"});
-      const Result<Json> services = tasks ? stack_objects(daemon_, name_, "services") : tasks;
-      // The task that has paused an update says why, but may have failed after the first request.
-      if (services && std::ranges::any_of(*services, [](const Json& service) {
-            return text_at(service, "/UpdateStatus/State").ends_with("paused");
-          }))
-        tasks = folded_tasks({"_up-to-date=true"}).value_or(*tasks);
-      if (services) return rollout.step(*services, last_tasks = *tasks, now());
-      if (services.error().kind == ErrorKind::denied || now() > deadline)
-        return fail(services.error());
-      // Retry: the error may be temporary, as during a leader election.
-      return ProgressStep{{{"trying again", services.error().message, {}}}};
-    };
-    const Result<ProgressEnd> end = show_progress(poll, {options_.quiet});
-    if (!rollout.culprit().empty()) {
-      if (const auto tasks = folded_tasks({"service=" + rollout.culprit()}))
-        print_last_failures(daemon_, *tasks, {});
-    }
-    const Status arrived = check_files(last_tasks);
-    if (!end) return fail(end.error());
-    if (*end == ProgressEnd::waiting) {
-      say("It goes on in the background, and won't be rolled back. See `skep stack ps " + name_ +
-          "`.");
-      return kInterruptedCode;
-    }
-    SKEP_TRY(check_still_newest());
-    SKEP_TRY(arrived);
-    const Strings& down = rollout.passed_over();
-    tell("Stack " + name_ + (kind == Rollout::Kind::deploy ? " is up, at" : " is rolled back, as") +
+    const Awaited first = awaited();
+    SKEP_TRY_ASSIGN(const Watched watched, watch_services(daemon_, first, options_));
+    if (watched.end == Watched::End::interrupted) return leave();
+    if (watched.end == Watched::End::failed) return explain(watched, first);
+    for (const std::string& warning : watched.warnings) warn(model::printable(warning));
+    SKEP_TRY(warn_of_lacking_files());
+    const Strings& down = watched.passed_over;
+    tell("Stack " + name_ + (kind == Kind::deploy ? " is up, at" : " is rolled back, as") +
          " revision " + compact(answer_["Revision"]) +
          (down.empty() ? "."
                        : ", except for what wasn't up before: " + model::join(down, ", ") + "."));
     return 0;
   }
 
-  // Rolls the deploy back, or removes the stack if it was new. Returns a message with the outcome.
-  Result<std::string> undo() {
-    const std::string before = compact(answer_["Before"]), revision = compact(answer_["Revision"]);
-    if (before == revision) return "there is nothing to roll back";
-    if (before != "0") {
-      say("Rolling back.");
-      SKEP_TRY(send("rollback?to=" + before + "&from=" + revision, Json::object()));
-      SKEP_TRY(watch(Rollout::Kind::rollback));
-      return "the stack was rolled back to revision " + before;
-    }
-    SKEP_TRY(check_still_newest());
+  // Whether this command has created the stack, and the leader says that it has failed.
+  bool has_failed_as_new() const { return has_failed_ && answer_["Before"] == 0; }
+
+  // Removes what the deploy has created.
+  Status discard() {
     const Json& changes = answer_["Changes"];
     for (auto change = changes.rbegin(); change != changes.rend(); ++change)
       SKEP_TRY(daemon_.del("/" + text_at(*change, "/Kind") + "s/" +
                            url_escape(text_at(*change, "/Name"))));
     SKEP_TRY(wait_until_gone());
     remove_unused_folders(daemon_, name_);
-    return "the new stack was removed, except for its volumes; --no-rollback keeps it";
+    return {};
   }
 
   // Removes the stack's objects, and continues after a failure. Returns the exit code.
@@ -268,23 +242,74 @@ class StackClient {
   }
 
  private:
-  // Fails if a task that this command has started lacks some of its uploaded files. The program may have
-  // changed them after the deploy's check, and a rollback has no such check.
-  Status check_files(const Json& tasks) {
-    Status all;
-    for (const Json& task : tasks) {
-      const auto refusal = condition_text(task, model::ConditionKind::edit_refused);
-      const std::string state = text_at(task, "/Status/State");
-      if (!refusal || (text_at(task, "/DesiredState") == "shutdown" && state != "complete"))
-        continue;
-      const auto is_same = [&](const Json& old) { return old["ID"] == task["ID"]; };
-      if (std::none_of(tasks_before_.begin(), tasks_before_.end(), is_same)) {
-        all = fail(ErrorKind::conflict, refused_edit_text(*refusal));
-      } else if (state == "running") {
-        warn(refused_edit_text(*refusal) + "; deploy from a checkout that has them");
+  // The leader doesn't wait for what this command has stopped without changing it, nor for anything if
+  // nothing has changed.
+  Awaited awaited() const {
+    Awaited awaited{name_, integer_at(answer_, "/Revision"), text_at(progress_before_, "/Now")};
+    std::set<std::string> all;
+    for (const Json& change : array_at(answer_, "/Changes")) {
+      const std::string action = text_at(change, "/Action"), name = text_at(change, "/Name");
+      if (text_at(change, "/Kind") != "service" || action == "remove") continue;
+      all.insert(name);
+      if (action != "keep") awaited.shown.insert(name);
+    }
+    awaited.names = awaited.shown.empty() ? all : awaited.shown;
+    awaited.excuses_others = !awaited.shown.empty();
+    for (const Json& service : services_before_) {
+      const int64_t running = integer_at(service, "/ServiceStatus/RunningTasks");
+      if (running > 0 && running >= integer_at(service, "/ServiceStatus/DesiredTasks") &&
+          !service.contains("JobStatus") &&
+          !text_at(service, "/UpdateStatus/State").ends_with("paused"))
+        awaited.names.insert(text_at(service, "/Spec/Name"));
+    }
+    return awaited;
+  }
+
+  int leave() const {
+    say("It goes on, and the leader sees it through. See `skep stack history " + name_ + "`.");
+    return kInterruptedCode;
+  }
+
+  // Follows the leader's rollback, if there is one. Returns the sentence about it all as an error.
+  Result<int> explain(const Watched& failed, const Awaited& first) {
+    has_failed_ = text_at(failed.deploy, "/Outcome") == "failed";
+    std::string text = failed.failure;
+    Strings kept;
+    // A service that one rollback has kept goes back in a second one, if it crashes.
+    Watched last = failed;
+    for (Awaited undo{name_, first.revision + 1, first.since}; last.is_undone; ++undo.revision) {
+      say("Rolling back.");
+      kept = array_at(last.deploy, "/Kept").get<Strings>();
+      SKEP_TRY_ASSIGN(last, watch_services(daemon_, undo, options_));
+      if (last.end == Watched::End::interrupted) return leave();
+      if (last.end == Watched::End::failed) {
+        text += (last.is_undone ? "; " : "; the rollback failed too: ") + last.failure;
+      } else {
+        text += "; the stack was rolled back to revision " + compact(last.deploy["RollbackTo"]);
       }
     }
-    return all;
+    if (!kept.empty())
+      text += "; " + model::join(kept, " and ") +
+              " stays on its new image, which may have converted its data (`skep stack rollback "
+              "--to " +
+              compact(failed.deploy["Base"]) + "` takes that back too)";
+    if (const std::string backup = text_at(failed.deploy, "/Backup"); !backup.empty())
+      text += fmt::format(
+          "; for the data from before, run `skep backup restore --stack {} "
+          "--backup {} --replace`",
+          name_, backup);
+    return fail(ErrorKind::conflict, text);
+  }
+
+  // A task from an earlier deploy may run without some of its uploaded files.
+  Status warn_of_lacking_files() {
+    SKEP_TRY_ASSIGN(const Json tasks, folded_tasks({"desired-state=running"}));
+    for (const Json& task : tasks) {
+      if (const auto refusal = condition_text(task, model::ConditionKind::edit_refused))
+        warn("not all files have arrived in " + *refusal +
+             "; deploy from a checkout that has them");
+    }
+    return {};
   }
 
   // Returns the exit code, or nullopt if the stack has no volumes.
@@ -324,14 +349,6 @@ class StackClient {
     return daemon_.get("/tasks?fold=1&filters=" + value);
   }
 
-  Status check_still_newest() {
-    SKEP_TRY_ASSIGN(const Json history,
-                    daemon_.get("/skep/v1/stacks/" + url_escape(name_) + "/history"));
-    if (!history.empty() && history.back()["Revision"] == answer_["Revision"]) return {};
-    return fail(ErrorKind::cancelled,
-                "stack " + name_ + " was deployed again in the meantime; see `skep stack history`");
-  }
-
   // Waits until the stack has no tasks. Otherwise the next deploy could start a database while its
   // old task is still stopping.
   Status wait_until_gone() {
@@ -358,7 +375,8 @@ class StackClient {
   const Daemon& daemon_;
   const std::string name_;
   const WaitOptions& options_;
-  Json services_before_, tasks_before_, answer_;
+  Json services_before_, progress_before_, answer_;
+  bool has_failed_ = false;
   Strings warnings_;
 };
 
@@ -434,6 +452,8 @@ Result<Json> send_project(const DeployOptions& options, const compose::Project& 
   body["Message"] = options.message ? options.message->substr(0, options.message->find('\n'))
                                     : commit_in(project.folder);
   body["ResolveImage"] = "never";
+  for (const compose::Build& build : translation.builds) body["Built"] += build.image;
+  if (options.resolve_image) body.erase("KeepsDigest");
   // A mistake should show before a long build or upload.
   if (Json trial = body; !translation.builds.empty() && !translation.uploads.empty()) {
     const FolderOptions check{options.refill, options.keep, /*dry_run=*/true, /*quiet=*/true};
@@ -450,6 +470,14 @@ Result<Json> send_project(const DeployOptions& options, const compose::Project& 
       build_missing_images(daemon, options, project.name, translation.builds, body["Services"]));
   body["ResolveImage"] = options.resolve_image.value_or("always");
 
+  for (const CliFeature* feature : cli_features()) {
+    if (!feature->save_stack || !options.backup || options.wait.dry_run ||
+        stack.services_before().empty())
+      continue;
+    SKEP_TRY_ASSIGN(body["Backup"], feature->save_stack(daemon, project.name));
+    stack.tell("The data of " + project.name + " is in backup " + text_at(body, "/Backup") + ".");
+  }
+
   SKEP_TRY(stack.note_running());  // again, because a build may take long
   FolderOptions folders{options.refill, options.keep, options.wait.dry_run, options.wait.quiet};
   const auto upload_and_send = [&](Json request) -> Status {
@@ -457,7 +485,11 @@ Result<Json> send_project(const DeployOptions& options, const compose::Project& 
                     send_folders(daemon, project, translation.uploads, folders,
                                  stack.services_before(), request));
     folders.refill.clear();
-    SKEP_TRY(stack.send("deploy?", request).map_error(locate));
+    SKEP_TRY(
+        stack
+            .send(options.no_rollback || options.wait.detach ? "deploy?no-rollback=1" : "deploy?",
+                  request)
+            .map_error(locate));
     for (const std::string& warning : warnings) stack.warn(warning);
     return {};
   };
@@ -481,18 +513,20 @@ Result<int> deploy_project(const DeployOptions& options, const Strings& argument
   stack.print_notes(translation);
   SKEP_TRY(specs);
   if (!options.wait.dry_run) remove_unused_folders(daemon, project.name);
-  const Result<int> code = stack.watch(Rollout::Kind::deploy);
+  const Result<int> code = stack.watch(StackClient::Kind::deploy);
   if (code && *code == 0 && !options.wait.detach && !options.wait.dry_run) {
     const Deployed deployed{*specs, options.wait.deadline(), options.wait.quiet};
     for (const CliFeature* feature : cli_features()) {
       if (feature->after_deploy) SKEP_TRY(feature->after_deploy(daemon, deployed));
     }
   }
-  if (code || code.error().kind != ErrorKind::conflict || options.no_rollback) return code;
-  const Result<std::string> undone = stack.undo();
-  return fail(ErrorKind::conflict,
-              code.error().message + "; " +
-                  (undone ? *undone : "the rollback failed too: " + undone.error().message));
+  if (code || !stack.has_failed_as_new() || options.no_rollback) return code;
+  const Status removed = stack.discard();
+  return fail(
+      ErrorKind::conflict,
+      code.error().message +
+          (removed ? "; the new stack was removed, except for its volumes; --no-rollback keeps it"
+                   : "; the new stack can't be removed: " + removed.error().message));
 }
 
 void add_deploy(const Command& group, const Daemon& daemon) {
@@ -509,6 +543,8 @@ void add_deploy(const Command& group, const Daemon& daemon) {
   command.list("--keep", options.keep, "list",
                "Keep the program's version of the files at this ./path that you have both changed");
   command.flag("--no-rollback", options.no_rollback, "Leave a failed deploy as it is");
+  command.flag("--backup", options.backup,
+               "First back up the stack's data, and deploy only if that works");
   command.flag("--with-registry-auth", options.with_login,
                "Send your registry logins to the nodes");
   command.text("--resolve-image", options.resolve_image, "string",
@@ -534,7 +570,7 @@ void add_stack_changes(const Command& group, const Daemon& daemon) {
     SKEP_TRY_ASSIGN(const std::string name, named_stack(arguments));
     StackClient stack(daemon, name, options);
     SKEP_TRY(stack.send("rollback?" + (to ? "to=" + std::to_string(*to) : ""), Json::object()));
-    return stack.watch(Rollout::Kind::rollback);
+    return stack.watch(StackClient::Kind::rollback);
   });
 
   const Command stop =
@@ -550,7 +586,7 @@ void add_stack_changes(const Command& group, const Daemon& daemon) {
     SKEP_TRY_ASSIGN(const std::string name, named_stack(arguments));
     StackClient stack(daemon, name, options);
     SKEP_TRY(stack.send("start?", Json::object()));
-    return stack.watch(Rollout::Kind::deploy);
+    return stack.watch(StackClient::Kind::deploy);
   });
 
   const Command remove = group.command("rm", "Remove stacks; their volumes stay unless you say so",
@@ -654,14 +690,23 @@ Result<int> list_revisions(const ListingOptions& listing, const FoundStack& stac
     row["Created"] =
         human_duration(now() - model::time_or_unset(text_at(row, "/CreatedAt"))) + " ago";
     row["Changed"] = model::join(array_at(row, "/Changed").get<Strings>(), ", ");
+    const int64_t requests = integer_at(row, "/Requests");
+    row["Visitors"] =
+        requests == 0 ? "" : fmt::format("{}, {} failed", requests, integer_at(row, "/Failures"));
   }
   SKEP_TRY(print_listing({{"REVISION", "Revision"},
                           {"CREATED", "Created"},
                           {"USER", "User"},
                           {"REASON", "Reason"},
                           {"CHANGED", "Changed"},
+                          {"OUTCOME", "Outcome"},
+                          {"REQUESTS", "Visitors"},
                           {"MESSAGE", "Message"}},
                          rows, listing));
+  for (const Json& row : listing.format ? std::vector<Json>() : rows) {
+    if (const std::string why = text_at(row, "/Why"); !why.empty())
+      say("Revision " + text_at(row, "/Revision") + ": " + model::printable(why), stderr);
+  }
   return 0;
 }
 

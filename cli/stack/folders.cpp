@@ -296,10 +296,6 @@ Status find_deployed_folders(const Daemon& daemon, const Json& deployed,
   return {};
 }
 
-std::string refused_edit_text(const std::string& what) {
-  return "not all files have arrived in " + what;
-}
-
 Result<Strings> send_folders(const Daemon& daemon, const compose::Project& project,
                              const std::vector<compose::Upload>& uploads,
                              const FolderOptions& options, const Json& deployed, Json& body) {

@@ -29,9 +29,6 @@ Result<Strings> send_folders(const Daemon& daemon, const compose::Project& proje
                              const std::vector<compose::Upload>& uploads,
                              const FolderOptions& options, const Json& deployed, Json& body);
 
-// Describes files that haven't arrived. `what` is the text of a task's condition.
-std::string refused_edit_text(const std::string& what);
-
 // Removes the stack's images that neither a service nor a rollback needs. A failure is only printed,
 // because the next deploy tries again.
 void remove_unused_folders(const Daemon& daemon, const std::string& stack);

@@ -71,7 +71,8 @@ Result<compose::Project> ProjectOptions::load(const Strings& name) const {
                                .files = files,
                                .env_files = env_files,
                                .profiles = profiles,
-                               .name = name.empty() ? "" : name[0]};
+                               .name = name.empty() ? "" : name[0],
+                               .reads_name_only = reads_name_only};
   if (error) return unreadable("the working directory", error.value());
   for (char** entry = environ; *entry != nullptr; ++entry) {
     if (char* equals = std::strchr(*entry, '='))
@@ -85,7 +86,7 @@ Result<compose::Project> ProjectOptions::load(const Strings& name) const {
 
 Result<std::string> named_stack(const Strings& arguments) {
   if (!arguments.empty()) return arguments[0];
-  const Result<compose::Project> project = ProjectOptions().load({});
+  const Result<compose::Project> project = ProjectOptions{.reads_name_only = true}.load({});
   if (project) return project->name;
   if (project.error().kind != ErrorKind::not_found)
     return fail(project.error().within("name the stack, or mend its file"));

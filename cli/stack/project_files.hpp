@@ -14,7 +14,8 @@ class LocalDisk final : public compose::Disk {
 };
 
 struct ProjectOptions {
-  Strings files, env_files, profiles;
+  Strings files{}, env_files{}, profiles{};
+  bool reads_name_only = false;
 
   void declare(const Command& command);
   // Loads the Compose project. The first element of `name`, if any, is used as the stack's name.

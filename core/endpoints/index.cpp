@@ -399,11 +399,18 @@ Index::Entries Index::entries_of(const model::Service& service) const {
     ServiceEntry blank{service.id, {service.name}, model::stack_name(spec->labels)};
     return std::get<ServiceEntry>(entries.try_emplace(topic, std::move(blank)).first->second);
   };
+  // nginx looks a name up once, and each update gives a task another address. Only with Compose's start does
+  // the virtual IP lead to starting tasks, as the members of a clustered program need.
+  const std::string& hostname = spec->task.container.hostname;
+  const bool has_lasting_hostname = !hostname.empty() && !templates::is_template(hostname) &&
+                                    !service.virtual_ips.empty() &&
+                                    model::starts_as_in_compose(spec->labels);
   for (const model::NetworkAttachment& attachment : spec->task.networks) {
     const std::optional<Topic> topic = Topic::parse(attachment.target);
     if (!topic) continue;
     std::vector<std::string>& names = entry_in(*topic).names;
     names.insert(names.end(), attachment.aliases.begin(), attachment.aliases.end());
+    if (has_lasting_hostname && std::ranges::count(names, hostname) == 0) names.push_back(hostname);
   }
   for (const model::NetworkAddress& vip : service.virtual_ips) {
     entry_in(vip.network).virtual_ip = vip.address.address;

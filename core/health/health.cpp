@@ -69,6 +69,12 @@ Nanoseconds pause_before_probe(const HealthCheck& check, const State& state, Nan
   return in_start_period(check, state, age) ? check.start_interval : check.interval;
 }
 
+bool allows_early_probes(const std::optional<HealthCheck>& own,
+                         const std::optional<HealthCheck>& image) {
+  return own.value_or(HealthCheck{}).start_interval.count() <= 0 &&
+         image.value_or(HealthCheck{}).start_interval.count() <= 0;
+}
+
 State after_probe(const HealthCheck& check, State state, Probe probe, Nanoseconds age,
                   StartTime start) {
   const bool may_fail = in_start_period(check, state, age) ||

@@ -61,6 +61,16 @@ std::vector<std::string> probe_argv(const model::HealthCheck& check,
 model::Nanoseconds pause_before_probe(const model::HealthCheck& check, const State& state,
                                       model::Nanoseconds age);
 
+// Early probes. Once a starting task listens beyond loopback, it is probed at once, and then after pauses
+// that double from the first of these to the second. A pass counts. A failure doesn't, and doesn't move the regular
+// probes. Without a port there is none: on a new volume, PostgreSQL first runs a server only on its Unix socket,
+// which `pg_isready` would take for the real one.
+inline constexpr std::chrono::milliseconds kEarlyPauseFirst{250}, kEarlyPauseMax{2000};
+inline constexpr std::chrono::minutes kEarlyProbesEnd{10};  // a task's age
+// False if either check has a `start_interval`, because its author has chosen the pace.
+bool allows_early_probes(const std::optional<model::HealthCheck>& own,
+                         const std::optional<model::HealthCheck>& image);
+
 // How long a container may take until its first probe passes.
 enum class StartTime : uint8_t {
   limited,    // the start period, and then `retries` probes

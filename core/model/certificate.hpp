@@ -45,14 +45,16 @@ struct HttpsChange {
     note_failing
   };
   Kind kind = Kind::setup;
-  HttpsSettings settings{};             // setup
-  HttpsCredentials credentials{};       // setup
-  HttpsKeys keys{};                     // rotate; setup, unless the cluster has its keys
-  std::string name{};                   // renew, remove, begin_dns, fail_dns
-  std::string request_pem{};            // begin_dns: the CSR, whose key is in `pem`
-  std::string problem{};                // fail_dns
-  std::vector<std::string> services{};  // note_failing: see Cluster::failing_sites
-  std::vector<std::string> hosts{};     // store, as are all that follow; see Certificate
+  HttpsSettings settings{};               // setup
+  HttpsCredentials credentials{};         // setup
+  HttpsKeys keys{};                       // rotate; setup, unless the cluster has its keys
+  std::string name{};                     // renew, remove, begin_dns, fail_dns
+  std::string request_pem{};              // begin_dns: the CSR, whose key is in `pem`
+  std::string problem{};                  // fail_dns
+  std::vector<std::string> services{};    // note_failing: see Cluster::failing_sites
+  std::vector<FailingService> failing{};  // note_failing
+  std::vector<RequestCount> counts{};     // note_failing: since the last such write
+  std::vector<std::string> hosts{};       // store, as are all that follow; see Certificate
   std::string issuer{};
   WallTime not_before{};
   WallTime not_after{};

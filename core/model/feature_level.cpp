@@ -5,10 +5,22 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/feature_level.hpp"
 
+#include "core/model/objects.hpp"
+
 namespace skep::model {
 
-constinit const FeatureLevel kNewestFeatureLevel = FeatureLevel::safe_defaults;
-constinit const std::span<const NewSetting> kNewSettings;
+namespace {
+
+constexpr NewSetting kSettings[] = {{"the label skep.rollback-within", FeatureLevel::releases,
+                                     NewSetting::ReadBy::managers, [](const ServiceSpec& spec) {
+                                       return spec.labels.contains(
+                                           std::string(kRollbackWithinLabel));
+                                     }}};
+
+}  // namespace
+
+constinit const FeatureLevel kNewestFeatureLevel = FeatureLevel::releases;
+constinit const std::span<const NewSetting> kNewSettings = kSettings;
 
 std::string_view first_version(FeatureLevel level) {
   switch (level) {
@@ -16,6 +28,7 @@ std::string_view first_version(FeatureLevel level) {
       return "1.0";
     case FeatureLevel::data_ids:
     case FeatureLevel::safe_defaults:
+    case FeatureLevel::releases:
       return "1.1";
   }
   return "(a newer version than this one)";

@@ -20,6 +20,11 @@ namespace skep::model {
 // Example: skep.progress-deadline=30m
 inline constexpr std::string_view kProgressDeadlineLabel = "skep.progress-deadline";
 inline constexpr Nanoseconds kProgressDeadlineDefault = std::chrono::minutes(10);
+// Service label: For this long after a deploy has changed the service, the leader rolls the stack back
+// if the service's site fails many requests, or its tasks keep crashing. The former version must
+// be able to work with the new one's data. At most 24h.
+// Example: skep.rollback-within=10m
+inline constexpr std::string_view kRollbackWithinLabel = "skep.rollback-within";
 // Service label: How long before its stop signal a task stops getting new connections. The default
 // is 250 ms, 2 s for a service with `skep.https`, and 20 s for one behind Traefik.
 // Example: skep.drain-time=5s
@@ -60,9 +65,11 @@ inline constexpr std::string_view kVolumeOverlapLabel = "skep.volume-overlap";
 // Example: skep.on-drain=stay
 inline constexpr std::string_view kOnDrainLabel = "skep.on-drain";
 // Service label: Runs a job at these times, and not when it is created or changed. The value has
-// cron's five fields or a word such as `@daily`, and then a time zone, by default UTC.
+// cron's five fields or a word such as `@daily`, and then a time zone, by default UTC. With
+// `off`, only `skep service run` begins a run.
 // Example: skep.schedule="30 3 * * mon-fri Europe/Berlin"
 inline constexpr std::string_view kScheduleLabel = "skep.schedule";
+inline constexpr std::string_view kScheduleOff = "off";
 // Set by skep: Marks a service that `skep stack stop` has stopped. The value is the number of
 // replicas that `skep stack start` restores. A global service with this label has no tasks, and a
 // scheduled job begins no runs.
@@ -92,12 +99,13 @@ struct Dependency {
 struct LabelSettings {
   Nanoseconds progress_deadline = kProgressDeadlineDefault;
   Nanoseconds drain_time = kDrainDefault;
+  Nanoseconds rollback_within{};               // zero: a late failure is only reported
   std::optional<Nanoseconds> node_loss_grace;  // absent: the default depends on the task
   std::optional<VolumePolicy> volume_policy;   // absent: see volume_policy()
   std::vector<Dependency> dependencies;        // in the label's order
   bool stays_on_drain = false;
   bool is_stopped = false;
-  std::string schedule{};  // valid for parse_schedule(); empty: none
+  std::string schedule{};  // valid for parse_schedule(), or kScheduleOff; empty: none
   bool operator==(const LabelSettings&) const = default;
 };
 

@@ -37,7 +37,8 @@ struct Incident {
 struct Notice {
   uint64_t number = 0;  // from 1
   Incident incident{};
-  WallTime ended_at{};  // zero: it goes on
+  WallTime ended_at{};   // zero: it goes on
+  bool is_news = false;  // it is no problem, and so has no end
   bool operator==(const Notice&) const = default;
 };
 

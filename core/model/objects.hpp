@@ -36,6 +36,7 @@
 #include "core/model/notifications.hpp"
 #include "core/model/ports.hpp"
 #include "core/model/principal.hpp"
+#include "core/model/releases.hpp"
 #include "core/model/rollout.hpp"
 #include "core/model/spec_parts.hpp"
 #include "core/model/stored_image.hpp"
@@ -94,6 +95,8 @@ struct ClusterSpec {
   std::optional<bool> hold_feature_level{};
   // The TCP port on which every node serves its metrics; 0: none. Absent in an update: unchanged.
   std::optional<uint64_t> metrics_port{};
+  // Whether the leader looks for newer images each day. Absent: it does, or in an update: unchanged.
+  std::optional<bool> checks_images{};
   bool operator==(const ClusterSpec&) const = default;
 };
 
@@ -160,6 +163,8 @@ struct Cluster {
   HttpsCredentials https_credentials{};
   std::vector<std::string>
       failing_sites{};  // services whose last requests via the proxy all failed
+  std::vector<FailingService> failing_services{};  // by name
+  ImageCheck image_check{};
   Backups backups{};
   Notifications notifications{};
   std::vector<InstalledPlugin> plugins{};  // sorted by name
@@ -459,7 +464,7 @@ struct ServiceSpec {
   std::optional<UpdateConfig> rollback;
   std::optional<EndpointSpec> endpoint;
   // Remembers which fields the client's JSON left empty or omitted, so that the API can return them
-  // in the same form. Nothing else reads this. Maps a JSON pointer to the value given, as in
+  // in the same form, and skep can tell a choice from a default. Maps a JSON pointer to the value given, as in
   // {"/UpdateConfig/Delay", "0"}. An omitted field has the value "null".
   std::map<std::string, std::string> as_given;
   LabelSettings settings{};  // parsed from `labels`; not yet set in a client's request
@@ -589,6 +594,9 @@ struct TaskStatus {
   uint64_t reloaded_version = 0;
   // An unwritten anonymous volume has files from the task's image, so no task of another image can share it.
   bool has_image_files = false;
+  // The TCP ports on which others can reach it, ascending (core/rules/serving.hpp). Its node looks from when it
+  // runs, ever less often. They stay after its end.
+  std::vector<uint16_t> listening_ports = {};
   bool operator==(const TaskStatus&) const = default;
 
   // The text of Docker's `Err`. It is for people: a decision reads `conditions`.
@@ -688,6 +696,10 @@ struct Task {
   bool observes_volumes = false;
   // Its bound paths that some node has on a network file system. Set at placement.
   std::vector<std::string> expected_shares{};
+  // Where the slot's previous task listened. Without a health check, this one is ready when it listens there too.
+  std::vector<uint16_t> former_ports{};
+  // Where it must listen, because a published port or a site that answered before leads there.
+  std::vector<uint16_t> served_ports{};
   bool operator==(const Task&) const = default;
 
   // Whether the managers want the task to run, now or later. A wanted task may already have ended.

@@ -52,6 +52,8 @@ struct Rollout {
   std::string note;  // shown instead of the phase's usual message, for example to name a failure
   // The host name of a node whose balancer's rules are frozen. No task is replaced while it is set.
   std::string held_by{};
+  // If it fails and the spec names no failure action, it is rolled back. skep's own client asks for that.
+  bool goes_back = false;
   bool operator==(const Rollout&) const = default;
 
   bool is_active() const { return phase == Phase::rolling || phase == Phase::awaits_promotion; }

@@ -8,7 +8,7 @@
 // set it, and it never changes once it is set. A volume also gets one if an administrator creates it
 // with that label.
 //
-// The rules: docs/reference/semantics.md#stacks
+// The rules: docs/reference/deploys.md
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -20,6 +20,8 @@
 namespace skep::model {
 
 inline constexpr const char* kStackLabel = "com.docker.stack.namespace";
+// As Docker's client sets it: the image as the file names it.
+inline constexpr const char* kStackImageLabel = "com.docker.stack.image";
 // Set by skep: The original name of a stack's config or secret, which is stored under a versioned
 // name.
 inline constexpr const char* kOriginalNameLabel = "skep.stack.original-name";
@@ -61,7 +63,7 @@ inline std::string stack_name(const Labels& labels) {
 
 using StackRevisionId = Id<struct StackRevisionTag>;
 
-// The specs of a stack's services at one time. Only `notes` ever changes.
+// The specs of a stack's services at one time. Only `notes` and `deploy` ever change.
 struct StackRevision {
   StackRevisionId id;
   Meta meta;
@@ -74,7 +76,14 @@ struct StackRevision {
   uint64_t rollback_to = 0;           // the revision that it restored; 0: it is no rollback
   std::vector<std::string> notes{};   // as in the StackChange of the last deploy
   std::string message{};              // as in the StackChange
+  Deploy deploy{};
   bool operator==(const StackRevision&) const = default;
+
+  // Null if the stack had no such service.
+  const ServiceSpec* spec_of(const std::string& service) const {
+    const auto found = std::ranges::find(services, service, &ServiceSpec::name);
+    return found == services.end() ? nullptr : &*found;
+  }
 };
 
 // A deploy or a rollback (core/requests/stack_requests.hpp).
@@ -92,8 +101,11 @@ struct StackChange {
   std::vector<std::string> removed{};   // names of services
   // A short hash of each note that the client has for its user. A later deploy doesn't repeat these.
   std::vector<std::string> notes{};
-  std::string reason{};   // for the history, if it is neither a deploy nor a rollback: "stop"
-  std::string message{};  // for the history: the user's words, or the commit that was deployed
+  std::string reason{};    // for the history, if it is neither a deploy nor a rollback: "stop"
+  std::string message{};   // for the history: the user's words, or the commit that was deployed
+  Nanoseconds timeout{};   // for its services to be up; zero: kDeployTimeoutDefault
+  bool goes_back = false;  // if it fails
+  std::string backup{};    // see Deploy::backup
   bool operator==(const StackChange&) const = default;
 };
 

@@ -35,6 +35,8 @@ struct StoredImage {
   // The stack for which somebody other than an administrator has uploaded it. Its name then means
   // this image only in that stack.
   std::string owner{};
+  // The stack whose deploy has built it. Another stack's build of the same name doesn't replace it.
+  std::string built_for{};
   bool operator==(const StoredImage&) const = default;
 };
 

@@ -159,6 +159,11 @@ Task make_next_task(const store::View& view, const model::Service& service, mode
   const bool had_image = before && (before->made_for.restart || before->status.container);
   next.made_for.restart = model::keeps_old_version(service) ||
                           (had_image && view.spec_of(*before)->task == view.spec_of(service)->task);
+  if (before && before->spec_version == next.spec_version) {
+    const bool has_listened = !before->status.listening_ports.empty();
+    next.former_ports = has_listened ? before->status.listening_ports : before->former_ports;
+    if (!has_listened) next.served_ports = before->served_ports;
+  }
   return next;
 }
 

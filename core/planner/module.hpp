@@ -73,6 +73,7 @@ std::unique_ptr<Module> make_addresses();
 std::unique_ptr<Module> make_volume_attachments(model::IdSource& ids);
 std::unique_ptr<Module> make_data_paths();
 std::unique_ptr<Module> make_dependencies();
+std::unique_ptr<Module> make_deploys(model::IdSource& ids);
 std::unique_ptr<Module> make_evictions(model::IdSource& ids);
 std::unique_ptr<Module> make_feature_level();
 std::unique_ptr<Module> make_log_nodes();

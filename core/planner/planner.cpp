@@ -53,6 +53,7 @@ Modules standard_modules(model::IdSource& ids, model::FindTimeZone find_zone) {
   modules.push_back(make_schedules(find_zone));  // after services, which ends the last run
   modules.push_back(make_operations(ids));
   modules.push_back(make_volume_attachments(ids));
+  modules.push_back(make_deploys(ids));
   modules.push_back(make_log_nodes());
   modules.push_back(make_root_rotation());
   modules.push_back(make_feature_level());

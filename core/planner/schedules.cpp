@@ -48,6 +48,11 @@ class Schedules final : public Module {
 
   void check(store::Draft& draft, model::Service service, model::WallTime now) {
     model::JobStatus& job = *service.job;
+    if (draft.spec_of(service)->settings.schedule == model::kScheduleOff) {
+      job.schedule.emplace();
+      job.schedule_error.clear();
+      return draft.put(std::move(service));
+    }
     const Result<bool> starts = advance(job, draft.spec_of(service)->settings.schedule, now);
     // The manager that accepted the spec knew its time zone, but this one may not.
     job.schedule_error = starts ? "" : starts.error().message;

@@ -14,6 +14,7 @@
 #include "core/rules/platforms.hpp"
 #include "core/rules/plugins.hpp"
 #include "core/rules/project_folders.hpp"
+#include "core/store/tags.hpp"
 
 namespace skep::requests {
 
@@ -98,13 +99,15 @@ bool has_under_its_name(const std::vector<model::StoredImage>& images,
 }  // namespace
 
 const model::StoredImage* find_stored_image(const std::vector<model::StoredImage>& images,
-                                            const std::string& reference, std::string_view stack) {
+                                            const std::string& reference, std::string_view stack,
+                                            std::string_view builder) {
   const size_t at = reference.find('@');
   const bool by_digest = at != std::string::npos;
   const std::string key = by_digest ? reference.substr(at + 1) : model::full_image_name(reference);
   const auto found = std::find_if(images.rbegin(), images.rend(), [&](const auto& image) {
     if (by_digest) return image.digest == key;
-    return image.name == key && !image.replaced && (image.owner.empty() || image.owner == stack);
+    return image.name == key && !image.replaced && (image.owner.empty() || image.owner == stack) &&
+           (builder.empty() || image.built_for.empty() || image.built_for == builder);
   });
   return found == images.rend() ? nullptr : &*found;
 }
@@ -181,10 +184,16 @@ Status add_stored_image(store::Draft& draft, const model::StoredImage& image) {
   }
   const std::set<std::string> needed = used_digests(draft, ImageUse::present_or_rollback);
   const auto has_same_name = [&](const model::StoredImage& stored) {
-    return stored.name == image.name && stored.owner == image.owner;
+    return stored.name == image.name && stored.owner == image.owner &&
+           stored.built_for == image.built_for;
+  };
+  // Each preview of a branch would otherwise leave its build behind.
+  const auto is_orphan = [&](const model::StoredImage& stored) {
+    return stored.name == image.name && !stored.built_for.empty() &&
+           draft.tagged_ids(store::Kind::service, store::stack_tag(stored.built_for)).empty();
   };
   std::erase_if(cluster.images, [&](const model::StoredImage& stored) {
-    const bool is_past = stored.replaced || (!stored.owner.empty() &&
+    const bool is_past = stored.replaced || ((!stored.owner.empty() || is_orphan(stored)) &&
                                              image.pushed_at - stored.pushed_at > kUploadKept);
     return (is_past && !image.replaced && !needed.contains(stored.digest)) ||
            (has_same_name(stored) && stored.digest == image.digest);

@@ -29,10 +29,12 @@ inline constexpr size_t kImagePlatformsMax = 12;  // of one image; the official 
 std::vector<std::string> images_of(const model::ServiceSpec& spec);
 
 // The image that `reference` names, or null. If `reference` has a digest, only the digest counts. Otherwise
-// it is the newest of that name that has no owner, or that `stack` owns.
+// it is the newest of that name that has no owner, or that `stack` owns. If `builder` isn't empty, the
+// builds of other stacks don't count.
 const model::StoredImage* find_stored_image(const std::vector<model::StoredImage>& images,
                                             const std::string& reference,
-                                            std::string_view stack = "");
+                                            std::string_view stack = "",
+                                            std::string_view builder = "");
 
 // Whether one of the node's tasks has the stored image with this digest.
 bool has_task_with_image(const store::View& view, model::NodeId node, const std::string& digest);

@@ -32,6 +32,7 @@
 #include "core/rules/project_folders.hpp"
 #include "core/rules/redaction.hpp"
 #include "core/rules/roles.hpp"
+#include "core/rules/serving.hpp"
 #include "core/rules/system_objects.hpp"
 #include "core/rules/validate.hpp"
 #include "core/scheduler/groups.hpp"
@@ -453,7 +454,7 @@ void begin_update(model::Service& service, const model::ServiceSpec& before,
     begin_wait(service, after);
     service.rollout = model::Rollout{};
   } else if (goes_on) {
-    service.rollout = model::Rollout{.canary = last->canary};
+    service.rollout = model::Rollout{.canary = last->canary, .goes_back = last->goes_back};
   }
 }
 
@@ -584,6 +585,9 @@ Status update_cluster(store::Draft& draft, uint64_t version, model::ClusterSpec 
   if (spec.metrics_port != cluster->spec.metrics_port)
     SKEP_TRY(check_metrics_port(draft, spec.metrics_port.value_or(0)));
   if (!spec.hold_feature_level) spec.hold_feature_level = cluster->spec.hold_feature_level;
+  if (!spec.checks_images) spec.checks_images = cluster->spec.checks_images;
+  if (spec.checks_images != cluster->spec.checks_images)
+    SKEP_TRY(needs_level(draft, model::FeatureLevel::releases, "the check for newer images"));
   model::Cluster updated = *cluster;
   updated.spec = std::move(spec);
   if (change.worker_token) updated.worker_token = *change.worker_token;
@@ -761,6 +765,8 @@ void report_status(store::Draft& draft, model::NodeId node,
           cut(std::move(status.container->container_id), kContainerIdBytesMax);
     status.host_ports.resize(std::min(status.host_ports.size(), model::kHostPortsMax));
     for (model::PortConfig& port : status.host_ports) port.name.clear();
+    status.listening_ports.resize(
+        std::min(status.listening_ports.size(), model::kListeningPortsMax));
     std::vector<std::string>& volumes = status.nonlocal_volumes;
     volumes.resize(std::min(volumes.size(), draft.spec_of(*task)->task.container.mounts.size()));
     for (std::string& name : volumes)

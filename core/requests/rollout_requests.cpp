@@ -62,6 +62,13 @@ Status begin_canary(store::Draft& draft, model::ServiceId id, uint64_t version,
   return {};
 }
 
+void go_back_on_failure(store::Draft& draft, model::ServiceId id) {
+  model::Service service = *draft.service(id);
+  if (!service.rollout || service.job || model::has_canary(service)) return;
+  service.rollout->goes_back = true;
+  draft.put(std::move(service));
+}
+
 Status promote_canary(store::Draft& draft, model::ServiceId id) {
   SKEP_TRY_ASSIGN(model::Service service, service_to_steer(draft, id));
   if (!model::has_canary(service)) return not_now(service, "has no canary");

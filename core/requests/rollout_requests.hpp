@@ -20,4 +20,7 @@ Status promote_canary(store::Draft& draft, model::ServiceId id);
 // Errors: not_found, invalid, precondition.
 Result<size_t> rebalance_service(store::Draft& draft, model::ServiceId id, model::WallTime now);
 
+// Sets Rollout::goes_back for the update that has just begun, if any. Requires: the service exists.
+void go_back_on_failure(store::Draft& draft, model::ServiceId id);
+
 }  // namespace skep::requests

@@ -169,20 +169,11 @@ size_t bytes_as_rows(const std::vector<Spec>& specs) {
   return bytes;
 }
 
-// Whether a user has changed the stack's services since the stack's newest revision. A service
-// whose last change was a rollback doesn't count as edited. If it did, undoing the "edit" after an
-// automatic rollback would redeploy the spec that failed.
-bool was_edited(const store::View& view, const Stack& stack) {
-  const std::vector<model::ServiceSpec>& recorded = stack.revisions.back()->services;
-  return !std::ranges::equal(stack.services, recorded, [&](const auto& entry, const auto& spec) {
-    return *view.spec_of(*entry.second) == spec || model::is_rollback(*entry.second);
-  });
-}
-
 // The revision to which a stack rollback returns by default: the one before the current revision.
 // If a rollback made the current revision, count back from the revision that it restored, so that
 // repeated rollbacks never return to an undone deploy. For example, if revision 4 restored revision
-// 2, the result is 1. What `stack stop` and `stack start` have added is passed over.
+// 2, the result is 1. What `stack stop` and `stack start` have added is passed over, and so is a revision
+// that was never good, if there is a better one.
 uint64_t revision_before(const Stack& stack) {
   uint64_t number = stack.newest();
   for (auto next = stack.revisions.rbegin(); next != stack.revisions.rend(); ++next) {
@@ -195,11 +186,16 @@ uint64_t revision_before(const Stack& stack) {
   const auto is_stopped = [](const model::ServiceSpec& spec) {
     return spec.labels.contains(std::string(model::kStoppedLabel));
   };
+  using Outcome = model::Deploy::Outcome;
+  uint64_t unproven = 0;
   for (auto next = std::make_reverse_iterator(current); next != stack.revisions.rend(); ++next) {
-    if (std::ranges::none_of((*next)->services, is_stopped) && (*next)->services != started)
-      return (*next)->number;
+    if (std::ranges::any_of((*next)->services, is_stopped) || (*next)->services == started)
+      continue;
+    const Outcome outcome = (*next)->deploy.outcome;
+    if (outcome == Outcome::good || outcome == Outcome::unjudged) return (*next)->number;
+    if (unproven == 0 && outcome != Outcome::rolled_back) unproven = (*next)->number;
   }
-  return stack.revisions.front()->number - 1;
+  return unproven != 0 ? unproven : stack.revisions.front()->number - 1;
 }
 
 // Whether another service of the stack has a different upload in one of the folders of `spec`. That
@@ -234,6 +230,13 @@ Stack read_stack(const store::View& view, const std::string& name) {
     stack.fingerprint += (service->id.bits.low | 1) * service->spec_version;  // ids are random
   }
   return stack;
+}
+
+bool was_edited(const store::View& view, const Stack& stack) {
+  const std::vector<model::ServiceSpec>& recorded = stack.revisions.back()->services;
+  return !std::ranges::equal(stack.services, recorded, [&](const auto& entry, const auto& spec) {
+    return *view.spec_of(*entry.second) == spec || model::is_rollback(*entry.second);
+  });
 }
 
 Status check_stack_name(const std::string& name) {
@@ -293,7 +296,7 @@ Result<std::vector<std::string>> plan_deploy(const store::View& view, model::Sta
 
 Result<model::StackChange> plan_rollback(const store::View& view, const std::string& name,
                                          uint64_t to) {
-  Stack stack = read_stack(view, name);
+  const Stack stack = read_stack(view, name);
   if (stack.services.empty())
     return fail(ErrorKind::not_found, "stack " + name + " not found; see `skep stack ls`");
   if (to == 0 && !stack.revisions.empty())
@@ -303,12 +306,17 @@ Result<model::StackChange> plan_rollback(const store::View& view, const std::str
   if (found == stack.revisions.end())
     return fail(ErrorKind::not_found,
                 fmt::format("stack {} has no revision {}; see `skep stack history`", name, to));
-  model::StackChange change{.stack = name,
+  return plan_return(view, stack, **found);
+}
+
+model::StackChange plan_return(const store::View& view, Stack stack,
+                               const model::StackRevision& target) {
+  model::StackChange change{.stack = target.stack,
                             .base = stack.fingerprint,
-                            .rollback_to = to,
+                            .rollback_to = target.number,
                             .skips_jobs = true,
-                            .services = (*found)->services,
-                            .message = (*found)->message};
+                            .services = target.services,
+                            .message = target.message};
   std::vector<model::ServiceSpec> replaced;
   for (const auto& entry : stack.services) replaced.push_back(*view.spec_of(*entry.second));
   model::amend_rollback(replaced, change.services);

@@ -10,6 +10,7 @@
 
 #include "core/allocator/capacity.hpp"
 #include "core/base/text.hpp"
+#include "core/requests/deploys.hpp"
 #include "core/requests/file_requests.hpp"
 #include "core/requests/image_requests.hpp"
 #include "core/requests/network_requests.hpp"
@@ -21,16 +22,27 @@
 #include "core/rules/task_templates.hpp"
 #include "core/scheduler/groups.hpp"
 #include "core/store/transaction_codec.hpp"
+#include "core/update/rollback.hpp"
 
 namespace skep::requests {
 namespace {
+
+using Outcome = model::Deploy::Outcome;
 
 store::Draft scratch_on(const store::View& view) {
   return store::Draft(view);
 }
 
-// Erases the oldest revision, and the config and secret versions that no other revision uses.
-void drop_oldest(store::Draft& draft, const Stack& stack) {
+// Erases the oldest revision that isn't the way back from a failure, and the config and secret versions that no
+// other revision uses.
+void drop_oldest(store::Draft& draft, Stack stack) {
+  const auto is_good = [](const auto& one) { return one->deploy.outcome == Outcome::good; };
+  const auto last_good = std::find_if(stack.revisions.rbegin(), stack.revisions.rend(), is_good);
+  const auto oldest = std::ranges::find_if(stack.revisions, [&](const auto& one) {
+    return one->number != stack.revisions.back()->deploy.base &&
+           (last_good == stack.revisions.rend() || one != *last_good);
+  });
+  std::rotate(stack.revisions.begin(), oldest, oldest + 1);
   draft.erase(stack.revisions.front()->id);
   model::each_file_type([&]<class File>() {
     std::set<std::string> unused;
@@ -73,7 +85,11 @@ class StackSwitch {
             ErrorKind::conflict,
             "service " + name + " has a canary; first run `skep service promote` or `abort`");
     }
-    SKEP_TRY(record("", "changed outside a deploy"));
+    const std::set<std::string> up =
+        judges_ ? services_up(draft_, before_) : std::set<std::string>();
+    if (change_.rollback_to == 0 || before_.revisions.empty() || was_edited(draft_, before_))
+      SKEP_TRY(record("", "changed outside a deploy"));
+    const Stack recorded = note_what_runs(up);
     constexpr size_t kNewSubnetsMax = 128;  // each is compared with all others and all routes
     size_t subnets = 0;
     for (const model::NetworkSpec& spec : change_.networks) {
@@ -104,14 +120,62 @@ class StackSwitch {
       newest.notes = change_.notes;
       draft_.put(std::move(newest));
     }
+    begin_judging(recorded, up);
     for (Stack stack = read_stack(draft_, change_.stack);
-         stack.revisions.size() > kStackRevisionsMax;
-         stack.revisions.erase(stack.revisions.begin()))
+         stack.revisions.size() > kStackRevisionsMax; stack = read_stack(draft_, change_.stack))
       drop_oldest(draft_, stack);
     return {};
   }
 
  private:
+  void set_deploy(model::StackRevision revision, model::Deploy deploy) {
+    revision.deploy = std::move(deploy);
+    draft_.put(std::move(revision));
+  }
+  void supersede(const model::StackRevision& revision) {
+    model::Deploy deploy = revision.deploy;
+    if (deploy.outcome == Outcome::running) deploy.outcome = Outcome::superseded;
+    set_deploy(revision, std::move(deploy));
+  }
+
+  // Changes by hand are good as far as their services are up. So is a failed deploy whose services have come up since.
+  Stack note_what_runs(const std::set<std::string>& up) {
+    const Stack stack = read_stack(draft_, change_.stack);
+    if (!judges_ || stack.revisions.empty()) return stack;
+    model::Deploy deploy = stack.revisions.back()->deploy;
+    const auto is_up = [&](const model::Watch& one) { return up.contains(one.service); };
+    if (stack.newest() != before_.newest()) {
+      if (!before_.revisions.empty()) supersede(*before_.revisions.back());
+      for (const std::string& name : up) deploy.watched.push_back({name});
+      deploy.outcome = Outcome::good;
+    } else if ((deploy.outcome == Outcome::failed || deploy.outcome == Outcome::superseded) &&
+               std::ranges::all_of(deploy.watched, is_up) && !has_failing_site()) {
+      deploy.outcome = Outcome::good;
+      deploy.why.clear();
+    }
+    set_deploy(*stack.revisions.back(), std::move(deploy));
+    return read_stack(draft_, change_.stack);
+  }
+
+  bool has_failing_site() const {
+    return std::ranges::any_of(draft_.cluster()->failing_services, [&](const auto& one) {
+      return before_.services.contains(one.service);
+    });
+  }
+
+  // The same specs are judged again only if they have never been good, and nobody is judging them.
+  void begin_judging(const Stack& recorded, const std::set<std::string>& up) {
+    const Stack stack = read_stack(draft_, change_.stack);
+    if (!judges_ || stack.revisions.empty()) return;
+    const Outcome last = stack.revisions.back()->deploy.outcome;
+    if (stack.newest() == recorded.newest()) {
+      if (last != Outcome::failed && last != Outcome::superseded) return;
+    } else if (!recorded.revisions.empty()) {
+      supersede(*draft_.get(recorded.revisions.back()->id));
+    }
+    set_deploy(*stack.revisions.back(), begin_deploy(draft_, recorded, stack, up, change_));
+  }
+
   // Returns the stack's service `name`, including this request's uncommitted changes. Null if the
   // stack had no such service before this request, or if the request has erased it.
   store::Row<model::Service> own(const std::string& name) const {
@@ -245,7 +309,8 @@ class StackSwitch {
       changed.rollout->kind = model::Rollout::Kind::rollback;
       changed.rollout->note = "rollback of the stack";
     }
-    draft_.put(std::move(changed));
+    draft_.put(changed);
+    if (change_.rollback_to != 0) update::keep_finished_slots(draft_, changed);
     return {};
   }
 
@@ -312,6 +377,8 @@ class StackSwitch {
   const model::StackChange& change_;
   model::IdSource& ids_;
   const Stack before_;
+  const bool judges_ =
+      !change_.stack.empty() && draft_.cluster()->feature_level >= model::FeatureLevel::releases;
   std::set<std::string> changing_;  // the existing services that have yet to get their new specs
   size_t template_steps_ = 0;
 };

@@ -9,7 +9,7 @@
 //
 // Each function walks all services once or more. Pure; any thread.
 //
-// The rules: docs/reference/semantics.md#stacks
+// The rules: docs/reference/deploys.md
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -44,6 +44,11 @@ struct Stack {
 // Returns the stack's services and revisions. Both are empty if there is no such stack.
 Stack read_stack(const store::View& view, const std::string& name);
 
+// Whether a user has changed the stack's services since the stack's newest revision. A service
+// whose last change was a rollback doesn't count as edited. If it did, undoing the "edit" after an
+// automatic rollback would redeploy the spec that failed. Requires: it has a revision.
+bool was_edited(const store::View& view, const Stack& stack);
+
 // Errors: invalid.
 Status check_stack_name(const std::string& name);
 // Checks the name and the numbers of objects, before any work is done. Errors: invalid, too_large.
@@ -59,6 +64,9 @@ Result<std::vector<std::string>> plan_deploy(const store::View& view, model::Sta
 // one deploy. Errors: not_found, precondition.
 Result<model::StackChange> plan_rollback(const store::View& view, const std::string& name,
                                          uint64_t to);
+// The same for the specs of `target`.
+model::StackChange plan_return(const store::View& view, Stack stack,
+                               const model::StackRevision& target);
 
 // Plans the change that stops the services of the stack `name`, or starts them again with the numbers
 // of replicas that they had (model::kStoppedLabel). Jobs without a schedule are left alone. Errors:

@@ -62,6 +62,7 @@ struct FeatureLabel {
   bool needs_snapshots = false;
   // The TCP port of the nodes through which the service's clients come. Some firewall must admit them.
   uint16_t entry_port = 0;
+  bool may_be_off = false;  // the API drops the label if its value is `off`
 };
 
 // A write that only its feature understands. Any manager forwards it to the leader.

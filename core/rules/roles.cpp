@@ -31,6 +31,7 @@ constexpr size_t kUserNameMax = 64;  // the limit of a certificate's common name
 // affects bind mounts, which that role can use only for the time zone.
 constexpr std::array kHarmlessLabels = {kProgressDeadlineLabel,
                                         kDrainTimeLabel,
+                                        kRollbackWithinLabel,
                                         kNodeLossGraceLabel,
                                         kApiLabel,
                                         kAllowLabel,

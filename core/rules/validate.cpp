@@ -42,6 +42,7 @@ constexpr std::string_view kReservedPrefix = "skep.";
 // reserved prefix are rejected, because an error is better than a label that silently does nothing.
 constexpr std::array kKnownReservedLabels = {kProgressDeadlineLabel,
                                              kDrainTimeLabel,
+                                             kRollbackWithinLabel,
                                              kNodeLossGraceLabel,
                                              kApiLabel,
                                              kDeviceLabel,
@@ -446,6 +447,12 @@ Result<LabelSettings> parse_label_settings(const ServiceSpec& spec) {
   SKEP_TRY_ASSIGN(settings.progress_deadline, progress_deadline(spec.labels));
   SKEP_TRY_ASSIGN(settings.drain_time, drain_time(spec.labels));
   SKEP_TRY_ASSIGN(settings.node_loss_grace, duration_label(spec.labels, kNodeLossGraceLabel));
+  if (const auto label = spec.labels.find(std::string(kRollbackWithinLabel));
+      label != spec.labels.end() && label->second != "off") {
+    settings.rollback_within = parse_duration(label->second).value_or(Nanoseconds(-1));
+    if (settings.rollback_within.count() < 0 || settings.rollback_within > std::chrono::hours(24))
+      return refuse_label(*label, "expected a duration up to 24h, such as 10m, or off");
+  }
   SKEP_TRY_ASSIGN(settings.volume_policy, parse_volume_policy(spec));
   SKEP_TRY_ASSIGN(settings.dependencies, parse_dependencies(spec.labels));
   SKEP_TRY(validate_group_label(spec));
@@ -465,7 +472,7 @@ Result<LabelSettings> parse_label_settings(const ServiceSpec& spec) {
     return refuse_label(*on_drain, "that needs the mode global");
   if (const auto label = spec.labels.find(std::string(kScheduleLabel));
       label != spec.labels.end()) {
-    SKEP_TRY(parse_schedule(label->second));
+    if (label->second != kScheduleOff) SKEP_TRY(parse_schedule(label->second));
     if (!is_job(spec.mode))
       return refuse_label(*label, "that needs the mode replicated-job or global-job");
     settings.schedule = label->second;

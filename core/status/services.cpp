@@ -20,6 +20,7 @@
 #include "core/rules/project_folders.hpp"
 #include "core/rules/redaction.hpp"
 #include "core/store/passwords.hpp"
+#include "core/store/releases.hpp"
 #include "core/store/volumes.hpp"
 #include "core/update/match.hpp"
 
@@ -433,6 +434,39 @@ std::map<model::ServiceId, TaskCounts> count_tasks(const store::View& view) {
   return count_tasks(view, all);
 }
 
+void blame_revision(const model::StackRevision& revision, Problem& problem) {
+  problem.what += fmt::format(" since revision {}", revision.number);
+  problem.command = "skep stack rollback " + revision.stack;
+  if (!revision.deploy.why.empty()) model::append_item(problem.why, "; ", revision.deploy.why);
+  model::append_item(problem.why, "; ", "`" + problem.command + "` undoes that deploy");
+}
+
+std::vector<Problem> undone_deploys(const store::View& view, model::WallTime now) {
+  std::vector<Problem> problems;
+  view.each<model::StackRevision>([&](const store::Row<model::StackRevision>& revision) {
+    const model::Deploy& deploy = revision->deploy;
+    if (deploy.outcome != model::Deploy::Outcome::rolled_back ||
+        now - deploy.failed_at >= kFailureMemory ||
+        store::newest_revision(view, revision->stack)->number != revision->number + 1)
+      return;
+    problems.push_back({.check = Check::updates,
+                        .subject = {"cluster", revision->stack},
+                        .what = fmt::format("revision {} of stack {} failed, and was rolled back",
+                                            revision->number, revision->stack),
+                        .why = deploy.why,
+                        .command = "skep stack history " + revision->stack});
+  });
+  return problems;
+}
+
+static void blame_late_failure(const store::View& view, const model::Service& service,
+                               model::WallTime now, Problem& problem) {
+  const auto revision =
+      service.job || problem.caused_by ? nullptr : store::suspect_revision(view, service, now);
+  if (revision && revision->deploy.outcome == model::Deploy::Outcome::good)
+    blame_revision(*revision, problem);
+}
+
 std::vector<Problem> problems_of(const store::View& view, const model::Service& service,
                                  const TaskCounts& counts, model::WallTime now) {
   const store::Row<model::ServiceSpec> spec = view.spec_of(service);
@@ -467,6 +501,7 @@ std::vector<Problem> problems_of(const store::View& view, const model::Service& 
     add(Level::critical, Check::services, service.name + " runs nowhere",
         lack_of_nodes(view, *spec));
   }
+  if (!problems.empty()) blame_late_failure(view, service, now, problems.back());
   if (const store::Row<model::Data> folder = abandoned_folder(view, service, *spec)) {
     add(Level::warning, Check::services,
         service.name + " runs without the files that it wrote on " + folder->hostname,

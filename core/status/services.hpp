@@ -27,4 +27,9 @@ std::map<model::ServiceId, TaskCounts> count_tasks(const store::View& view);
 std::vector<Problem> problems_of(const store::View& view, const model::Service& service,
                                  const TaskCounts& counts, model::WallTime now);
 
+// Makes `problem` name the deploy with which it has begun, and the way back.
+void blame_revision(const model::StackRevision& revision, Problem& problem);
+// One for each stack that the leader has just rolled back.
+std::vector<Problem> undone_deploys(const store::View& view, model::WallTime now);
+
 }  // namespace skep::status

@@ -202,6 +202,7 @@ class Assessment {
       starting += !service->job && !is_full && problems.empty();
       for (Problem& problem : problems) report_.problems.push_back(std::move(problem));
     });
+    std::ranges::move(undone_deploys(view_, facts_.now), std::back_inserter(report_.problems));
     for (const scheduler::PlacementGroup& group : scheduler::groups_in(view_)) {
       const std::string why = scheduler::site_of(view_, group).why_apart(view_);
       if (why.empty()) continue;

@@ -98,6 +98,14 @@ void ClockStep::move(TableOf<model::Standby>& standbys) const {
   });
 }
 
+void ClockStep::move(TableOf<model::StackRevision>& revisions) const {
+  move_times(revisions, [this](auto& revision, auto set) {
+    auto& deploy = revision.deploy;
+    for (auto* time : {&deploy.begun_at, &deploy.deadline, &deploy.failed_at})
+      set(*time, timer(*time));
+  });
+}
+
 void ClockStep::move(Table<uint64_t, Row<AnsweredRequest>>& answers) const {
   move_times(answers, [this](auto& answer, auto set) { set(answer.at, timer(answer.at)); });
 }

@@ -38,6 +38,7 @@ struct ClockStep {
   void move(TableOf<model::Data>& all) const;
   void move(TableOf<model::Operation>& holds) const;
   void move(TableOf<model::Standby>& standbys) const;
+  void move(TableOf<model::StackRevision>& revisions) const;
   void move(Table<uint64_t, Row<AnsweredRequest>>& answers) const;
   // Other tables stay unchanged, because no logic depends on their timestamps.
   template <class Other>

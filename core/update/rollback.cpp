@@ -2,15 +2,22 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/update/rollback.hpp"
 
+#include <algorithm>
 #include <utility>
 
 #include "core/allocator/capacity.hpp"
 #include "core/allocator/networks.hpp"
 #include "core/allocator/ports.hpp"
+#include "core/orchestrator/modes.hpp"
+#include "core/orchestrator/reconcile.hpp"
+#include "core/orchestrator/restart.hpp"
 #include "core/rules/features.hpp"
+#include "core/rules/local_volumes.hpp"
 #include "core/rules/networks.hpp"
+#include "core/rules/project_folders.hpp"
 #include "core/store/files.hpp"
 #include "core/store/tags.hpp"
+#include "core/update/match.hpp"
 
 namespace skep::update {
 namespace {
@@ -38,6 +45,20 @@ Result<store::Row<model::ServiceSpec>> amended(const store::View& view,
                                            present[i].name + "; first give that service its own");
   }
   return std::make_shared<model::ServiceSpec>(std::move(restored[0]));
+}
+
+bool writes_data(const model::Task& task, const model::ServiceSpec& spec) {
+  if (spec.settings.volume_policy == model::VolumePolicy::move) return false;
+  const auto is_written = [&](const std::string& name) {
+    return !model::is_unwritten(task.status, name);
+  };
+  const auto is_written_volume = [&](const model::Mount& mount) {
+    return mount.is_volume() && !mount.read_only && !mount.source.empty() &&
+           is_written(mount.source);
+  };
+  return std::ranges::any_of(spec.task.container.mounts, is_written_volume) ||
+         std::ranges::any_of(task.status.anonymous_volumes, is_written) ||
+         (!task.status.binds_files_only && !model::data_binds(spec.task, spec.labels).empty());
 }
 
 }  // namespace
@@ -79,6 +100,50 @@ Status roll_back(store::Draft& draft, const model::Service& service, Afterwards 
   draft.put_spec({service.id, changed.spec_version}, *previous);
   draft.put(std::move(changed));
   return {};
+}
+
+bool may_have_converted(const store::View& view, const model::Service& service,
+                        const model::ServiceSpec& earlier) {
+  using model::TaskState;
+  const std::string& image = view.spec_of(service)->task.container.image;
+  if (service.job || image == earlier.task.container.image) return false;
+  std::map<model::Slot, store::Row<model::Task>> last;  // of those that were told to start
+  view.each_task_of_service(service.id, [&](const store::Row<model::Task>& task) {
+    const model::TaskStatus& status = task->status;
+    const store::Row<model::ServiceSpec> spec = view.spec_of(*task);
+    // A node starts a task that may run before the managers hear of it.
+    const bool may_have_run =
+        task->ended()
+            ? status.container && status.state != TaskState::rejected
+            : status.state >= TaskState::starting ||
+                  (status.state == TaskState::ready && task->desired == TaskState::running);
+    if (!may_have_run || spec->task.container.image != image || !writes_data(*task, *spec)) return;
+    store::Row<model::Task>& known = last[task->slot];
+    if (!known || std::pair(!known->ended(), known->status.applied_at) <=
+                      std::pair(!task->ended(), status.applied_at))
+      known = task;
+  });
+  return std::ranges::any_of(last, [](const auto& one) {
+    const model::TaskStatus& status = one.second->status;
+    return status.state != TaskState::complete &&
+           (status.state != TaskState::failed || status.is_unhealthy());
+  });
+}
+
+void keep_finished_slots(store::Draft& draft, const model::Service& service) {
+  const std::optional<model::RestartPolicy>& restart = draft.spec_of(service)->task.restart;
+  if (service.job || !restart || restart->condition == model::RestartCondition::any) return;
+  Match match(draft, service);
+  for (const auto& [slot, rows] : orchestrator::slots_of(draft, service, {})) {
+    std::vector<store::Row<model::Task>> own = rows.tasks;
+    std::erase_if(own, [&](const auto& task) { return match.outdated(*task); });
+    if (own.empty() || orchestrator::newest(own).status.state != model::TaskState::complete)
+      continue;
+    // The finished task is then the slot's last one again.
+    for (const store::Row<model::Task>& task : rows.tasks) {
+      if (match.outdated(*task)) orchestrator::remove_task(draft, *task);
+    }
+  }
 }
 
 }  // namespace skep::update

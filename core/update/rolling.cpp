@@ -9,8 +9,10 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/rules/serving.hpp"
 #include "core/store/tags.hpp"
 #include "core/update/rollback.hpp"
+#include "core/update/standing.hpp"
 
 namespace skep::update {
 namespace {
@@ -94,6 +96,7 @@ class Updater::Pass {
   bool counts_as_failure(const Failure& failure);
   bool failed_too_often(const SlotSet& waiting = {});
   void apply_failure_action();
+  bool goes_back(std::string& cause) const;
   bool has_watched_for(model::Nanoseconds period);
   void finish();
   void await_promotion();
@@ -253,7 +256,8 @@ bool Updater::Pass::counts_as_failure(const Failure& failure) {
   const bool ran_long_enough = failure.ran_for && *failure.ran_for > pass_.config.monitor;
   const std::optional<model::RestartPolicy>& restart = pass_.spec->task.restart;
   const bool did_its_work = restart && restart->condition != model::RestartCondition::any && task &&
-                            task->status.state == model::TaskState::complete;
+                            task->status.state == model::TaskState::complete &&
+                            task->served_ports.empty();
   return is_ours && !ran_long_enough && !did_its_work;
 }
 
@@ -282,12 +286,23 @@ bool Updater::Pass::failed_too_often(const SlotSet& waiting) {
   return moves || failed / slots > pass_.config.max_failure_ratio;
 }
 
+// Whether a failed update is rolled back although its spec names no failure action. Otherwise `cause` may say why not.
+bool Updater::Pass::goes_back(std::string& cause) const {
+  if (!pass_.rollout->goes_back || model::names_failure_action(*pass_.spec)) return false;
+  const store::Row<model::Task> task = pass_.draft.task(*last_failed_);
+  if (task && is_held_up(pass_.draft, *task)) return false;
+  const auto previous = pass_.draft.spec({pass_.service->id, pass_.service->previous_spec_version});
+  if (!previous || !may_have_converted(pass_.draft, *pass_.service, *previous)) return true;
+  cause += "; it keeps its new image, which may have converted its data";
+  return false;
+}
+
 void Updater::Pass::apply_failure_action() {
   Rollout& rollout = *pass_.rollout;
   std::string cause = " due to failure or early termination of task " + last_failed_->str();
   switch (rollout.kind) {
     case Rollout::Kind::update:
-      if (pass_.config.failure_action == UpdateFailureAction::rollback) {
+      if (pass_.config.failure_action == UpdateFailureAction::rollback || goes_back(cause)) {
         const Status begun = roll_back(pass_.draft, *pass_.service, Afterwards::nothing,
                                        "update rolled back" + cause);
         if (begun) return;

@@ -11,8 +11,10 @@
 #include "core/orchestrator/restart.hpp"
 #include "core/orchestrator/versions.hpp"
 #include "core/rules/local_volumes.hpp"
+#include "core/rules/serving.hpp"
 #include "core/scheduler/scheduler.hpp"
 #include "core/scheduler/volume_nodes.hpp"
+#include "core/store/tags.hpp"
 
 namespace skep::update {
 namespace {
@@ -67,7 +69,20 @@ bool is_alone_in_slot(const store::View& view, const Task& task) {
   });
 }
 
+// A sidecar may be the one that listens, and may wait for this service to run.
+bool has_sidecars(const store::View& view, const model::Service& service) {
+  return !view.tagged_ids(store::Kind::service, store::tie_tag(model::network_tie(service.name)))
+              .empty();
+}
+
 }  // namespace
+
+bool starts_first_by_default(const store::View& view, const model::Service& service) {
+  const auto direction =
+      model::is_rollback(service) ? model::Direction::rollback : model::Direction::update;
+  return !service.job && model::starts_first_by_default(*view.spec_of(service), direction) &&
+         !has_sidecars(view, service);
+}
 
 PassContext::PassContext(store::Draft& on, model::ServiceId id, model::WallTime time,
                          model::IdSource& source)
@@ -83,6 +98,7 @@ PassContext::PassContext(store::Draft& on, model::ServiceId id, model::WallTime 
   // even once the rollback has completed, because some slots may still have their old task.
   config = (model::is_rollback(*service) ? spec->rollback : spec->update)
                .value_or(model::UpdateConfig{});
+  if (starts_first_by_default(on, *service)) config.order = UpdateOrder::start_first;
   if (model::must_stop_first(*spec, data::local_in(on))) config.order = UpdateOrder::stop_first;
 }
 
@@ -133,6 +149,13 @@ void SlotUpdate::update_in_place(TaskRow& task) {
                        orchestrator::may_adopt_spec(*pass_.service, *task);
   if (follows || verdict == Match::Verdict::takes_over) {
     change(task, [&](Task& changed) {
+      if (serves(changed) && !has_sidecars(draft_, *pass_.service)) {
+        // Only a port that has moved needs a look. A program may close the others on purpose.
+        const std::vector<uint16_t>& open = changed.status.listening_ports;
+        changed.served_ports = model::served_ports(*draft_.spec_of(changed), open, *pass_.spec);
+        std::erase_if(changed.served_ports,
+                      [&](uint16_t port) { return std::ranges::count(open, port) > 0; });
+      }
       changed.spec_version = pass_.service->spec_version;
       if (nowhere) changed.status.conditions = {};  // they referred to the old spec
       // If this unplaced task is tied to a node by its local volumes, it may have to wait for that
@@ -408,6 +431,24 @@ void SlotUpdate::adopt() {
   draft_.put(std::move(next));
 }
 
+// Holds `next` to the ports of the slot's last task that has listened. One of its own spec says more than a
+// newer one. A rollback owes nothing to the version that it takes back.
+void SlotUpdate::pass_on_ports(Task& next) const {
+  const bool is_rollback = model::is_rollback(*pass_.service);
+  const auto rank = [&](const TaskRow& task) {
+    return std::pair(!pass_.match.outdated(*task), task->spec_version);
+  };
+  TaskRow last;
+  for (const TaskRow& task : all_) {
+    if (!task->status.listening_ports.empty() && (!last || rank(task) > rank(last))) last = task;
+  }
+  if (!last || (is_rollback && pass_.match.outdated(*last)) || has_sidecars(draft_, *pass_.service))
+    return;
+  next.former_ports = last->status.listening_ports;
+  if (const auto spec = draft_.spec_of(*last); spec && !is_rollback)
+    next.served_ports = model::served_ports(*spec, next.former_ports, *pass_.spec);
+}
+
 void SlotUpdate::begin() {
   if (pass_.rollout->canary != 0)
     pass_.rollout->enter(model::Rollout::Phase::rolling);  // it may have awaited promotion
@@ -415,6 +456,7 @@ void SlotUpdate::begin() {
                                       model::TaskId{pass_.ids.next()}, pass_.now);
   next.made_for.rollout = true;
   next.made_for.restart = model::is_rebalancing(*pass_.service);
+  pass_on_ports(next);
   // Find a task of this slot that may still be running, preferably one not yet told to stop.
   TaskRow runs;
   for (const TaskRow& seen : all_) {

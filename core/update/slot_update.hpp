@@ -18,6 +18,9 @@
 
 namespace skep::update {
 
+// Whether the service's rollout is start-first although its spec names no order.
+bool starts_first_by_default(const store::View& view, const model::Service& service);
+
 // The state that all slots share during one Updater::advance(). The references must outlive it.
 struct PassContext {
   PassContext(store::Draft& on, model::ServiceId id, model::WallTime time, model::IdSource& source);
@@ -103,6 +106,7 @@ class SlotUpdate {
   void change(TaskRow& task, const auto& edit);
   bool starts_first() const;
   void update_in_place(TaskRow& task);
+  void pass_on_ports(model::Task& next) const;
   void add(const TaskRow& task);
   void keep_one();
   void hold_back();

@@ -18,6 +18,7 @@ skep_library(skep_api
     page/page.cpp page/routes.cpp remote/forwarding.cpp remote/node_call.cpp remote/node_client.cpp server/connection.cpp server/routing.cpp
     server/read_only_socket.cpp server/server.cpp server/tcp_listener.cpp server/tls_listener.cpp skep/compose.cpp skep/stored_images.cpp skep/net.cpp
     skep/net_trace.cpp skep/plugins.cpp skep/rollouts.cpp skep/service_stats.cpp skep/snapshots.cpp skep/stacks.cpp
+    skep/deploys.cpp skep/stack_images.cpp skep/stack_reach.cpp
     skep/image_volumes.cpp skep/shown_changes.cpp skep/stack_volumes.cpp skep/volume_records.cpp skep/placement_groups.cpp
     skep/volume_heirs.cpp skep/volume_operations.cpp skep/volume_orders.cpp skep/volume_runner.cpp
     skep/users.cpp skep/volume_copies.cpp skep/volume_leases.cpp socket/api_socket.cpp status/cluster_snapshot.cpp

@@ -97,17 +97,24 @@ bool reserve_ipv6(const Descriptor& socket, bool tcp, const SocketAddress& at) {
 
 }  // namespace
 
+Result<std::vector<Binding>> listeners_of(model::PortProtocol protocol) {
+  std::vector<Binding> found;
+  const std::string path = "/proc/thread-self/net/" + std::string(protocol_name(protocol));
+  std::ifstream ipv4(path);
+  if (!ipv4) return fail(ErrorKind::internal, "can't read " + path);
+  add_listeners(ipv4, protocol, found);
+  std::ifstream ipv6(path + "6");  // missing when IPv6 is switched off
+  add_listeners(ipv6, protocol, found);
+  return found;
+}
+
 Result<std::vector<Binding>> listeners_on(const std::set<model::Port>& ports) {
   std::vector<Binding> found;
   for (const model::PortProtocol protocol : {model::PortProtocol::tcp, model::PortProtocol::udp}) {
     const auto of_protocol = [&](model::Port port) { return port.protocol == protocol; };
     if (std::ranges::none_of(ports, of_protocol)) continue;
-    const std::string path = "/proc/thread-self/net/" + std::string(protocol_name(protocol));
-    std::ifstream ipv4(path);
-    if (!ipv4) return fail(ErrorKind::internal, "can't read " + path);
-    add_listeners(ipv4, protocol, found);
-    std::ifstream ipv6(path + "6");  // missing when IPv6 is switched off
-    add_listeners(ipv6, protocol, found);
+    SKEP_TRY_ASSIGN(const std::vector<Binding> all, listeners_of(protocol));
+    found.insert(found.end(), all.begin(), all.end());
   }
   std::erase_if(found, [&](const Binding& one) { return !ports.contains(one.port); });
   return found;

@@ -30,6 +30,8 @@ struct Binding {
 // result doesn't say whether a socket bound to :: also accepts IPv4. Blocks for milliseconds.
 // Errors: internal if /proc can't be read.
 Result<std::vector<Binding>> listeners_on(const std::set<model::Port>& ports);
+// The same for all ports of one protocol.
+Result<std::vector<Binding>> listeners_of(model::PortProtocol protocol);
 // Whether a socket has the port on all IPv4 addresses.
 bool has_ipv4_wildcard(model::Port port);
 // The addresses of the interfaces, without link-local IPv6 ones. Errors: internal.

@@ -24,6 +24,7 @@ services:
   # migrations, use the application's image with that command instead.
   migrate:
     image: postgres:17
+    pull_policy: missing
     command: sh /migrate.sh
     environment: {PGHOST: db, PGUSER: postgres}
     secrets: [shop_db_password]

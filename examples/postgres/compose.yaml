@@ -12,6 +12,7 @@ name: postgres
 services:
   db:
     image: postgres:17
+    pull_policy: missing
     environment:
       POSTGRES_PASSWORD_FILE: /run/secrets/postgres_password
     secrets: [postgres_password]

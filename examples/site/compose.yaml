@@ -34,6 +34,7 @@ services:
   # The database publishes no port, so only the services of this stack can connect to it.
   db:
     image: postgres:17
+    pull_policy: missing
     environment:
       POSTGRES_PASSWORD_FILE: /run/secrets/site_db_password
     secrets: [site_db_password]

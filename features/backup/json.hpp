@@ -152,6 +152,7 @@ void fields(auto& field, Is<Listed> auto& value) {
   field("Time", value.time);
   field("Complete", value.complete);
   field("Pinned", value.pinned);
+  field("Stack", value.stack);
   field("Volumes", value.volumes);
   field("Bytes", value.bytes);
 }
@@ -208,6 +209,7 @@ void fields(auto& field, Is<JobRequest> auto& value) {
 void fields(auto& field, Is<Job> auto& value) {
   field("Request", value.request);
   field("Cluster", value.cluster);
+  field("Stack", value.stack);
   field("Retention", value.retention);
   field("IsScheduled", value.is_scheduled);
   field("DataDir", value.data_dir);

@@ -45,6 +45,7 @@ struct Job {
   std::string retention{};  // empty if the repository isn't the cluster's own
   bool is_scheduled = false;
   std::string data_dir{}, programs_dir{}, socket{};  // skepd's
+  std::string stack{};                               // run: only this stack's data; empty: all
 };
 
 // Begins a line of the job's output that the next line replaces.

@@ -45,6 +45,11 @@ void fail_pull(PendingCall& held, const std::string& reference, const RpcStatus&
                      "CRI is disabled in containerd's config.toml; remove \"cri\" from "
                      "disabled_plugins there, and restart containerd");
   }
+  if (shows(text, Symptom::registry_at_limit)) {
+    return held.fail(SKEP_E_BUSY, "the registry " + host +
+                                      " has reached its limit of pulls; wait, or raise the limit "
+                                      "with `docker login` and --with-registry-auth");
+  }
   // Check for network errors before login errors. An unreachable token server also yields "failed
   // to fetch oauth token", which would be misreported below as denied access.
   if (shows(text, Symptom::registry_unreachable)) {

@@ -100,7 +100,7 @@ void Registries::resolve(PendingCallPtr held) {
                         [&](RegistryClient& client, const RegistryHost& host) {
                           // A mirror may serve several registries. The query parameter "ns" tells
                           // it which one we want.
-                          return describe_manifest(
+                          return manifests_.describe(
                               client, repository, reference.substr(end + 1),
                               host.is_mirror ? "?ns=" + url_encoded(registry) : "");
                         });

@@ -12,6 +12,7 @@
 #include "runtime-containerd/config.hpp"
 #include "runtime-containerd/image_store.hpp"
 #include "runtime-containerd/pending.hpp"
+#include "runtime-containerd/registry_client.hpp"
 #include "runtime-containerd/registry_hosts.hpp"
 #include "runtime-containerd/rpc.hpp"
 
@@ -38,6 +39,7 @@ class Registries {
   Rpc& rpc_;
   const Config& config_;
   ImageStore& store_;
+  Manifests manifests_;
   CallThreads threads_{kThreadsMax, "too many requests to registries are still unanswered"};
 };
 

@@ -93,6 +93,8 @@ void throw_unless_ok(const RegistryAnswer& answer, const std::string& url, long 
     throw sdk::Failure(SKEP_E_DENIED, text + ", access denied");
   }
   if (answer.status == 404) throw sdk::Failure(SKEP_E_NOTFOUND, text + ", not found");
+  if (answer.status == 429)
+    throw sdk::Failure(SKEP_E_UNAVAILABLE, text + ", because its limit of requests is reached");
   const sdk::json body = parse_json(answer.body, kDocumentBounds);
   const sdk::json::json_pointer reason("/errors/0/message");
   const bool explains = body.contains(reason) && body[reason].is_string();
@@ -219,6 +221,12 @@ void RegistryClient::put_blob(const std::string& repository, const RegistryUploa
   throw_unless_ok(ask({"PUT", url, "", &upload}), url, 201);
 }
 
+std::string RegistryClient::digest_at(const std::string& path) {
+  const RegistryAnswer answer = ask({"HEAD", host_.url + path});
+  if (answer.status == 429) throw_unless_ok(answer, host_.url);
+  return answer.status == 200 ? answer.digest : "";
+}
+
 void RegistryClient::put_manifest(const std::string& repository, const std::string& tag,
                                   const RegistryUpload& upload) {
   const std::string url = host_.url + repository + "/manifests/" + tag;
@@ -311,6 +319,7 @@ RegistryAnswer RegistryClient::send(const Request& request,
     answer.media_type = type.substr(0, type.find(';'));
   }
   for (const std::string& place : headers_named(curl, "Location")) answer.location = place;
+  for (const std::string& one : headers_named(curl, "Docker-Content-Digest")) answer.digest = one;
   // Ignore a login challenge after a redirect: a CDN must not choose where the credentials go.
   const char* last_url = nullptr;
   curl_easy_getinfo(curl, CURLINFO_EFFECTIVE_URL, &last_url);
@@ -320,9 +329,15 @@ RegistryAnswer RegistryClient::send(const Request& request,
   return answer;
 }
 
-json describe_manifest(RegistryClient& client, const std::string& repository,
-                       const std::string& object, const std::string& query) {
-  const RegistryAnswer answer = client.get("/" + repository + "/manifests/" + object + query);
+json Manifests::describe(RegistryClient& client, const std::string& repository,
+                         const std::string& object, const std::string& query) {
+  constexpr size_t kKnownMax = 1024;
+  const std::string place = "/" + repository + "/manifests/" + object + query;
+  const std::string named = client.digest_at(place);
+  if (const std::lock_guard lock(mutex_);
+      known_.contains(named) && (!object.starts_with("sha256:") || named == object))
+    return known_.at(named);
+  const RegistryAnswer answer = client.get(place);
   const std::string digest = sha256_digest(answer.body);
   if (object.starts_with("sha256:") && digest != object) {
     throw Failure(SKEP_E_UNAVAILABLE, "the registry's manifest has the digest " + digest);
@@ -343,10 +358,14 @@ json describe_manifest(RegistryClient& client, const std::string& repository,
   } else {
     throw Failure(SKEP_E_UNAVAILABLE, "the registry's answer is not a manifest of schema 2");
   }
-  return {{"digest", digest},
-          {"media_type", answer.media_type},
-          {"size", answer.body.size()},
-          {"platforms", std::move(platforms)}};
+  const json found = {{"digest", digest},
+                      {"media_type", answer.media_type},
+                      {"size", answer.body.size()},
+                      {"platforms", platforms}};
+  const std::lock_guard lock(mutex_);
+  if (known_.size() >= kKnownMax) known_.clear();
+  if (!platforms.empty()) known_[digest] = found;  // else the next call may learn them
+  return found;
 }
 
 }  // namespace skep::containerd

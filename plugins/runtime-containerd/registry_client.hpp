@@ -8,6 +8,8 @@
 
 #include <chrono>
 #include <functional>
+#include <map>
+#include <mutex>
 #include <string>
 #include <vector>
 
@@ -29,6 +31,7 @@ struct RegistryAnswer {
   std::string body;
   std::vector<std::string> challenges;  // the WWW-Authenticate headers
   std::string location;
+  std::string digest;  // the header Docker-Content-Digest
 };
 
 struct RegistryUpload {
@@ -48,6 +51,8 @@ class RegistryClient {
   // Gets `path` below the API's root. Blocks. Throws Failure for anything but 200: SKEP_E_DENIED,
   // SKEP_E_NOTFOUND, or else SKEP_E_UNAVAILABLE. The message names the server.
   RegistryAnswer get(const std::string& path);
+  // The digest that HEAD names, or "" if the server doesn't say. Throws if it is silent or at its limit.
+  std::string digest_at(const std::string& path);
   // The calls of an image push. `repository` begins with "/". They block, and throw as get() does.
   bool has_blob(const std::string& repository, const std::string& digest);
   void put_blob(const std::string& repository, const RegistryUpload& upload);
@@ -75,10 +80,18 @@ class RegistryClient {
   std::string authorization_;  // the header's value, once the server has asked for one
 };
 
-// Fetches a manifest, and returns its digest, type, size and platforms as the reply of the driver
-// operation `resolve`. `object` is a tag or a digest. `query` is appended to each URL. Blocks, and
-// throws as RegistryClient::get() does.
-sdk::json describe_manifest(RegistryClient& client, const std::string& repository,
-                            const std::string& object, const std::string& query);
+// Looks manifests up. Docker Hub counts a GET as a pull, but not a HEAD, so only one with a new digest is fetched.
+class Manifests {
+ public:
+  // Returns a manifest's digest, type, size and platforms as the reply of the driver operation
+  // `resolve`. `object` is a tag or a digest. `query` is appended to each URL. Any thread. Blocks, and
+  // throws as RegistryClient::get() does.
+  sdk::json describe(RegistryClient& client, const std::string& repository,
+                     const std::string& object, const std::string& query);
+
+ private:
+  std::mutex mutex_;
+  std::map<std::string, sdk::json> known_;  // by digest
+};
 
 }  // namespace skep::containerd

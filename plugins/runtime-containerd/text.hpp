@@ -46,6 +46,7 @@ enum class Symptom : uint8_t {
   timed_out,
   disk_full,
   registry_unreachable,
+  registry_at_limit,
   registry_denies,
   wrong_platform,
   no_such_image,

@@ -6,7 +6,8 @@ configuration names those tasks' addresses, and reuses its connections to them w
 over 64 lasting TLS connections, and the proxies take turns.
 
 It also compares a site that has a password and a list of clients with the plain one, and the plain one during a flood of
-wrong passwords from one client with itself. The password's hash has the cost 10.
+wrong passwords from one client with itself. The password's hash has the cost 10. The cost of counting failures is that of
+the proxy's rules for it in a second listener by hand.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -18,7 +19,7 @@ import sys
 
 from harness import FROM_OUTSIDE, TREE, background, node1, run
 from measuring import isolate, machine, start_cluster
-from sites import Sites
+from sites import PROXY, Sites
 
 sys.path.append(str(TREE / "tests/support/apps"))
 import images
@@ -48,10 +49,13 @@ def start_proxies():
                "-lskep.https.users@locked.test=users", "-lskep.https.allow@locked.test=192.0.2.0/24,10.77.0.0/24", "nginx")
     sites.wait_for("site.test")
     addresses = [task["NetworksAttachments"][0]["Addresses"][0].split("/")[0] for task in node1.running("site")]
-    node1.skep("config create cfg -", input=BY_HAND + "".join(f"  server {one} {one}:80\n" for one in addresses))
+    plain = BY_HAND + "".join(f"  server {one} {one}:80\n" for one in addresses)
+    rules = node1.exec(node1.container(PROXY), "grep 'if { status ge 500 }' /run/secrets/haproxy.cfg")
+    counting = plain[plain.index("listen site"):].replace("site", "counting").replace("8443", "8444")
+    node1.skep("config create cfg -", input=plain + counting + rules.replace("lua.note_failure", "set-var(txn.a) src") + "\n")
     node1.skep("secret create pem -", input=node1.shell(f"cat {node1.folder}/run/secrets/*/shared/*.pem"))
     node1.docker("tag skep-system/haproxy:shipped by-hand")
-    node1.skep("service create --name by-hand --network site -p 8443:8443 --config cfg --secret pem by-hand haproxy -W -db -f /cfg")
+    node1.skep("service create --name by-hand --network site -p 8443:8443 -p 8444:8444 --config cfg --secret pem by-hand haproxy -W -db -f /cfg")
     # wrk takes the name for TLS from its URL. The mount is in the namespace of isolate().
     (node1.folder / "hosts").write_text(f"{node1.address} site.test locked.test\n")
     run("mount", "--bind", node1.folder / "hosts", "/etc/hosts")
@@ -82,11 +86,12 @@ isolate()
 start_cluster(1)
 start_proxies()
 PLAIN, seconds = "https://site.test/", options.seconds
-rounds = [{"by hand": rate("https://site.test:8443/", seconds), "with a password": rate("https://locked.test/", seconds, "secret"),
+rounds = [{"by hand": rate("https://site.test:8443/", seconds), "counting": rate("https://site.test:8444/", seconds),
+           "with a password": rate("https://locked.test/", seconds, "secret"),
            "skep.https": rate(PLAIN, seconds), "during a flood": rate_in_flood(PLAIN, seconds)} for _ in range(options.rounds)]
 print(machine())
 for name in rounds[0]:
     rates = [one[name] for one in rounds]
     print(f"{name:18} {statistics.median(rates):8.0f} requests a second ({min(rates):.0f}-{max(rates):.0f})")
-for name, base in ("skep.https", "by hand"), ("with a password", "skep.https"), ("during a flood", "skep.https"):
-    print(f"{name} / {base} (goal 0.9): {statistics.median(one[name] / one[base] for one in rounds):.2f}")
+for name, base in ("skep.https", "by hand"), ("counting", "by hand"), ("with a password", "skep.https"), ("during a flood", "skep.https"):
+    print(f"{name} / {base} (goal {0.97 if name == 'counting' else 0.9}): {statistics.median(one[name] / one[base] for one in rounds):.2f}")

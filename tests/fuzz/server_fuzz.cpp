@@ -81,7 +81,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
                                       [] { return false; });
   volume_rexray::Client plugin("fuzzed", {server.plugins.path()}, limit);
   const std::function<void()> readers[] = {
-      [&] { containerd::describe_manifest(registry, "app", "latest", ""); },
+      [&] { containerd::Manifests().describe(registry, "app", "latest", ""); },
       [&] {
         registry.put_blob("/app", {{}, [] { return [] { return std::string(); }; }});
       },

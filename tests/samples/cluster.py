@@ -145,9 +145,12 @@ def add_failure(name):
     eventually(lambda: node1.tasks(name, "failed"))
 
 
-def save_copies():
+def save_copies(is_early):
     node1.skep(f"backup init {samples.REPOSITORY} --password-file - --schedule @yearly", input=PASSWORD)
     node1.skep("backup run")
+    if not is_early:  # the newest backup has only one stack
+        status, report = node1.api.exchange("POST", "/skep/v1/stacks/shop/backup")
+        assert status == 200 and "only shop" in node1.skep("backup ls"), report
     node1.skep("volume backup --pause shop_data", samples.ARCHIVE)
     node1.skep("snapshot save --passphrase-file -", samples.SNAPSHOT, input=PASSWORD)
 
@@ -189,7 +192,7 @@ def make(name, is_early):
     add_failure("failed-late")
     node1.skep(f"{CREATE} --name homeless --constraint node.labels.disk==ssd {BUSYBOX} sleep 1d")
     eventually(lambda: node1.tasks("homeless")[0]["Status"].get("Err") if node1.tasks("homeless") else None)
-    save_copies()
+    save_copies(is_early)
     ended = [one for service in ("failed-early", "failed-late") for one in node1.tasks(service)]
     facts = {"Cluster": answers(node1, OF_CLUSTER | {f"/tasks/{one['ID']}": "Status" for one in ended}),
              "Worker": answers(node3, OF_WORKER), "History": node1.get("/skep/v1/stacks/shop/history"), "Running": running,

@@ -52,7 +52,7 @@ class NotifyScript {
       });
     }
     model::Notifications state = world.store().cluster()->notifications;
-    const Status added = notify::add_receiver(state, {.url = "https://hook.test/secret"});
+    const auto added = notify::add_receiver(state, {.url = "https://hook.test/secret"});
     return added ? store(world, state) : added.error().message + "\n";
   }
 

@@ -13,14 +13,18 @@ skep_warnings(skep_sim)
 
 # The planner with pretended nodes, which unit tests and transcripts use too.
 skep_library(planner_world SOURCES ../unit/planner/world.cpp LINK skep_planner skep_test_features)
+skep_library(skep_sim_seeds SOURCES seeds.cpp LINK skep_model)
 add_executable(skep_sim_updates updates.cpp)
-target_link_libraries(skep_sim_updates PRIVATE planner_world)
-skep_warnings(skep_sim_updates)
+add_executable(skep_sim_deploys deploys.cpp)
+foreach(program skep_sim_deploys skep_sim_updates)
+  target_link_libraries(${program} PRIVATE planner_world skep_sim_seeds)
+  skep_warnings(${program})
+endforeach()
 
 # The same with disks and a repository, for the rules of volumes and backups.
 skep_library(data_machines SOURCES data/backups.cpp data/machines.cpp data/operations.cpp data/standbys.cpp LINK planner_world)
 add_executable(skep_sim_data data/day.cpp data/ledger.cpp data/main.cpp data/stacks.cpp)
-target_link_libraries(skep_sim_data PRIVATE data_machines planner_world)
+target_link_libraries(skep_sim_data PRIVATE data_machines planner_world skep_sim_seeds)
 skep_warnings(skep_sim_data)
 
 # skep_sim_test(name seeds daily_seeds command...): in a daily build a seed takes about ten times as long.
@@ -42,6 +46,7 @@ skep_sim_test(sim_data 500 50 skep_sim_data)
 add_test(NAME sim_data_unsent_writes_after_a_rejoin COMMAND skep_sim_data 40869)
 # An upload is moved away from the node on which a standby was to replace it.
 add_test(NAME sim_data_upload_leaves_a_standby COMMAND skep_sim_data 47338)
+skep_sim_test(sim_deploys 500 50 skep_sim_deploys)
 skep_sim_test(sim_updates 2000 50 skep_sim_updates)
 # Regression: a stop-first update followed by a start-first one put two replicas on a node limited to one.
 add_test(NAME sim_updates_order_changes COMMAND skep_sim_updates 868090953862)

@@ -9,19 +9,14 @@
 // the per-node replica limit, and that no slot has more than two tasks. Finally the faults stop,
 // and every task must converge to the last requested spec.
 // SPDX-License-Identifier: Apache-2.0
-#include <unistd.h>
-
 #include <algorithm>
-#include <charconv>
-#include <csignal>
 #include <cstdio>
-#include <cstring>
 #include <optional>
-#include <random>
 #include <set>
 #include <string>
 
 #include "tests/sim/random.hpp"
+#include "tests/sim/seeds.hpp"
 #include "tests/unit/planner/world.hpp"
 
 namespace skep::sim {
@@ -431,49 +426,14 @@ class Run {
   std::optional<std::string> failure_;
 };
 
-// Global, because the handler for failed assertions takes no context.
-char current_seed[64];  // NOLINT
-
-void print_seed(int) {
-  [[maybe_unused]] const ssize_t written =
-      write(STDERR_FILENO, current_seed, std::strlen(current_seed));
+std::optional<std::string> run_update(uint64_t seed, bool traces, Counts& counts) {
+  ++counts["updates have ended well"];
+  return Run(seed, traces).run();
 }
 
 }  // namespace
 }  // namespace skep::sim
 
 int main(int argc, char** argv) {
-  using namespace skep::sim;
-  uint64_t from = (uint64_t{std::random_device()()} << 16) % 1'000'000'000'000;
-  uint64_t seeds = 1000;
-  bool trace = false;
-  for (int i = 1; i < argc; ++i) {
-    const std::string_view word = argv[i];
-    if (word == "--trace") {
-      trace = true;
-      continue;
-    }
-    const bool named = word == "--seeds" || word == "--from";
-    uint64_t* const value = word == "--seeds" ? &seeds : &from;
-    const std::string_view digits = named && i + 1 < argc ? argv[++i] : word;
-    const auto [end, error] = std::from_chars(digits.begin(), digits.end(), *value);
-    if (error != std::errc() || end != digits.end()) {
-      std::fprintf(stderr, "usage: skep_sim_updates [SEED] [--seeds N] [--from BASE] [--trace]\n");
-      return 2;
-    }
-    if (!named) seeds = 1;
-  }
-  std::signal(SIGABRT, print_seed);
-  for (uint64_t seed = from; seed < from + seeds; ++seed) {
-    std::snprintf(current_seed, sizeof(current_seed), "skep_sim_updates %llu\n",
-                  static_cast<unsigned long long>(seed));
-    if (const auto failure = Run(seed, trace).run()) {
-      std::printf("%s\nagain: skep_sim_updates %llu --trace\n", failure->c_str(),
-                  static_cast<unsigned long long>(seed));
-      return 1;
-    }
-  }
-  std::printf("%llu seeds from %llu on: every update ended well\n",
-              static_cast<unsigned long long>(seeds), static_cast<unsigned long long>(from));
-  return 0;
+  return skep::sim::run_each_seed("skep_sim_updates", &skep::sim::run_update, argc, argv);
 }

@@ -35,6 +35,7 @@
   X(FileSpec, "spec")                    \
   X(HttpsChange, "HTTPS change")         \
   X(Issuer, "issuer")                    \
+  X(ImageCheck, "image check")           \
   X(Network, "network")                  \
   X(StoredImage, "image")                \
   X(NetworkAddress, "address")           \

@@ -76,6 +76,8 @@ void fields(auto& visit, Is<model::HttpsChange> auto& value) {
   SKEP_FIELD(request_pem);
   SKEP_FIELD(problem);
   SKEP_FIELD(services);
+  SKEP_FIELD(failing);
+  SKEP_FIELD(counts);
 }
 
 }  // namespace skep::codec

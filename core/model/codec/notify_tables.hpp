@@ -33,6 +33,7 @@ void fields(auto& visit, Is<model::Notice> auto& value) {
   SKEP_FIELD(number);
   SKEP_FIELD(incident);
   SKEP_FIELD_AS(ended_at, ended_at_unix_ns);
+  SKEP_FIELD(is_news);
 }
 
 void fields(auto& visit, Is<model::Notifications> auto& value) {

@@ -41,6 +41,7 @@ void fields(auto& visit, Is<model::StoredImage> auto& value) {
   SKEP_FIELD(replaced);
   SKEP_FIELD(extends);
   SKEP_FIELD(owner);
+  SKEP_FIELD(built_for);
 }
 
 void fields(auto& visit, Is<model::PluginRelease> auto& value) {

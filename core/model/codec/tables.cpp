@@ -13,6 +13,7 @@
 #include "core/model/codec/network.pb.h"
 #include "core/model/codec/notify_tables.hpp"
 #include "core/model/codec/plugin_tables.hpp"
+#include "core/model/codec/release_tables.hpp"
 #include "core/model/codec/required_level.hpp"
 #include "core/model/codec/stack.pb.h"
 #include "core/model/codec/volume.pb.h"
@@ -114,6 +115,7 @@ void fields(auto& visit, Is<model::ClusterSpec> auto& value) {
   SKEP_FIELD(network_key_generation);
   SKEP_FIELD(hold_feature_level);
   SKEP_FIELD(metrics_port);
+  SKEP_FIELD(checks_images);
 }
 
 void fields(auto& visit, Is<model::RootRotation> auto& value) {
@@ -165,6 +167,8 @@ void fields(auto& visit, Is<model::Cluster> auto& value) {
   SKEP_FIELD(https_keys);
   SKEP_FIELD(https_credentials);
   SKEP_FIELD(failing_sites);
+  SKEP_FIELD(failing_services);
+  SKEP_FIELD(image_check);
   SKEP_FIELD(backups);
   SKEP_FIELD(notifications);
   SKEP_FIELD(plugins);
@@ -550,6 +554,7 @@ void fields(auto& visit, Is<model::Rollout> auto& value) {
   SKEP_FIELD(slots_expected);
   SKEP_FIELD(slots_missing);
   SKEP_FIELD(held_by);
+  SKEP_FIELD(goes_back);
   SKEP_FIELD(note);
 }
 
@@ -622,6 +627,7 @@ void fields(auto& visit, Is<model::TaskStatus> auto& value) {
   SKEP_FIELD(unwritten_folders);
   SKEP_FIELD(reloaded_version);
   SKEP_FIELD(has_image_files);
+  SKEP_FIELD(listening_ports);
   SKEP_FIELD(health_checked);
   SKEP_FIELD(interrupted);
   SKEP_FIELD(host_ports);
@@ -667,6 +673,8 @@ void fields(auto& visit, Is<model::Task> auto& value) {
   SKEP_FIELD(data);
   SKEP_FIELD(observes_volumes);
   SKEP_FIELD(expected_shares);
+  SKEP_FIELD(former_ports);
+  SKEP_FIELD(served_ports);
   visit(OrNone{value.resumes_on}, SKEP_WIRE(resumes_on));
   visit(OrNone{value.returns_to}, SKEP_WIRE(returns_to));
   SKEP_FIELD(generic_resources);
@@ -742,6 +750,7 @@ void fields(auto& visit, Is<model::StackRevision> auto& value) {
   SKEP_FIELD(rollback_to);
   SKEP_FIELD(notes);
   SKEP_FIELD(message);
+  SKEP_FIELD(deploy);
 }
 
 void fields(auto& visit, Is<model::StackChange> auto& value) {
@@ -758,6 +767,9 @@ void fields(auto& visit, Is<model::StackChange> auto& value) {
   SKEP_FIELD(notes);
   SKEP_FIELD(reason);
   SKEP_FIELD(message);
+  SKEP_FIELD_AS(timeout, timeout_ns);
+  SKEP_FIELD(goes_back);
+  SKEP_FIELD(backup);
 }
 
 // --- the functions of codec.hpp

@@ -110,12 +110,23 @@ asio::awaitable<Result<Image>> TaskImages::shared_pull(ImageNeed need, Timeout t
   const std::shared_ptr<Outcome> outcome = pulls_.at(need.deploy).lock();  // ensure() holds it
   const async::NameLocks::Guard lock = co_await locks_.hold(need.deploy);
   if (*outcome) co_return **outcome;
+  std::erase_if(refusals_, [](const auto& one) {
+    return base::mono_time() > one.second.until + kRefusalPauseMax;
+  });
+  if (const auto last = refusals_.find(need.deploy);
+      last != refusals_.end() && base::mono_time() < last->second.until)
+    co_return fail(last->second.error);
   Result<Image> pulled;
   if (timeout == Timeout::none) {
     const std::function<void(const PullProgress&)> no_progress;
     pulled = co_await images_.pull(need.image, need.auth, no_progress);
   } else {
     pulled = co_await pull_unless_stalled(need);
+  }
+  if (!pulled && pulled.error().kind == ErrorKind::busy) {
+    Refusal& refusal = refusals_[need.deploy];
+    refusal.error = pulled.error();
+    refusal.until = base::mono_time() + refusal.pauses.next();
   }
   // Share the result with the tasks waiting for this pull. If it was cancelled, one of them
   // retries.

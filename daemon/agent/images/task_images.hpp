@@ -15,6 +15,8 @@
 #include "daemon/agent/images/images.hpp"
 #include "daemon/agent/options.hpp"
 #include "daemon/base/async/name_locks.hpp"
+#include "daemon/base/clock.hpp"
+#include "sdk/os/backoff.hpp"
 
 namespace skep::agent {
 
@@ -53,6 +55,13 @@ class TaskImages {
  private:
   using Outcome = std::optional<Result<Image>>;  // of a pull; empty until it has ended
   enum class Timeout : uint8_t { none, when_stalled };
+  // A registry's limit lasts hours, and each attempt costs a dozen requests.
+  static constexpr std::chrono::minutes kRefusalPauseMax{10};
+  struct Refusal {
+    Error error;
+    base::MonoTime until;
+    Backoff pauses{std::chrono::seconds(15), kRefusalPauseMax};
+  };
 
   asio::awaitable<Result<Image>> shared_pull(ImageNeed need, Timeout timeout);
   asio::awaitable<Result<Image>> pull_unless_stalled(ImageNeed need);
@@ -61,6 +70,7 @@ class TaskImages {
   const AgentOptions& options_;
   async::NameLocks locks_;                               // by deploy
   std::map<std::string, std::weak_ptr<Outcome>> pulls_;  // by deploy; owned by the waiting tasks
+  std::map<std::string, Refusal> refusals_;              // by deploy
 };
 
 }  // namespace skep::agent

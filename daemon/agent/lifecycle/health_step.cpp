@@ -23,6 +23,7 @@
 #include "core/health/health.hpp"
 #include "core/rules/files.hpp"
 #include "core/rules/redaction.hpp"
+#include "core/rules/serving.hpp"
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
@@ -30,6 +31,7 @@
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
+#include "sdk/os/backoff.hpp"
 
 namespace skep::agent {
 namespace {
@@ -266,6 +268,47 @@ asio::awaitable<void> recover_image_config(StepContext& container, std::string i
   }
 }
 
+// Says when a starting task gets a probe before its regular one (core/health/health.hpp).
+class EarlyProbes {
+ public:
+  EarlyProbes(StepContext& container, base::MonoTime start) : container_(container), start_(start) {
+    const ContainerConfig& config = container.config;
+    is_allowed_ =
+        config.task_node && model::has_own_namespace(config.spec) &&
+        health::allows_early_probes(config.spec.container.health_check,
+                                    parse_image_config(container.stored.image_config).health_check);
+  }
+
+  // Waits until `regular`, and returns false, or until an early probe is due.
+  asio::awaitable<bool> wait(base::MonoTime regular) {
+    while (is_allowed_ && container_.stored.health->condition == health::Condition::starting) {
+      const model::Nanoseconds age = base::mono_time() - start_;
+      const model::Nanoseconds pause =
+          listens_ ? pauses_.next()
+                   : std::clamp<model::Nanoseconds>(age / 10, kLookPauseMin, kLookPauseMax);
+      if (age > health::kEarlyProbesEnd || base::mono_time() + pause >= regular) break;
+      co_await async::sleep_for(pause);
+      if (listens_) co_return true;
+      const Result<Listeners> found =
+          co_await container_.node.sandboxes.listening(container_.config.sandbox);
+      is_allowed_ = found.has_value();  // the regular probes need no list of sockets
+      listens_ = found && !found->open.empty();
+      if (listens_) co_return true;
+    }
+    co_await async::sleep_for(regular - base::mono_time());
+    co_return false;
+  }
+
+ private:
+  // Between looks at its sockets.
+  static constexpr std::chrono::milliseconds kLookPauseMin{20}, kLookPauseMax{500};
+
+  StepContext& container_;
+  const base::MonoTime start_;
+  bool is_allowed_ = false, listens_ = false;
+  Backoff pauses_{health::kEarlyPauseFirst, health::kEarlyPauseMax};
+};
+
 asio::awaitable<void> probe_forever(StepContext& container, model::HealthCheck check,
                                     model::WallTime started_at) {
   NodeContext& node = container.node;
@@ -285,9 +328,10 @@ asio::awaitable<void> probe_forever(StepContext& container, model::HealthCheck c
   };
   std::optional<model::Redactor> redactor;  // kept, because the templates of secrets are costly
   co_await prober.kill_probe();
+  EarlyProbes early(container, start);
   while (true) {
     const base::MonoTime due = last + health::pause_before_probe(check, state, last - start);
-    co_await async::sleep_for(due - base::mono_time());
+    const bool is_early = co_await early.wait(due);
     const model::Nanoseconds age = base::mono_time() - start;
     if (is_paused()) {
       last = base::mono_time();
@@ -296,6 +340,7 @@ asio::awaitable<void> probe_forever(StepContext& container, model::HealthCheck c
     const auto row = node.table.get(container.config.id);  // `docker update` changes its limits
     const int64_t pids_max = row && row->limits ? row->limits->pids : 0;
     Result<health::Probe> probe = co_await prober.probe(check.timeout, pids_max);
+    if (is_early && (!probe || probe->exit_code != 0)) continue;
     last = base::mono_time();
     if (is_paused()) continue;  // the probe was frozen too
     if (probe) {

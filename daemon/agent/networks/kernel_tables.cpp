@@ -70,6 +70,14 @@ Result<std::set<model::Port>> listening_ports(const std::set<model::Port>& ports
   return found;
 }
 
+Result<Listeners> tcp_listeners() {
+  SKEP_TRY_ASSIGN(const auto all, ports::listeners_of(model::PortProtocol::tcp));
+  Listeners found;
+  for (const ports::Binding& one : all)
+    (one.address.is_loopback() ? found.loopback : found.open).insert(one.port.number);
+  return found;
+}
+
 // Returns `address` if this machine has it, or else the source address of the route to it. A
 // successful bind() doesn't prove the address local, because the sysctl ip_nonlocal_bind allows
 // binding any address. So connect() must succeed too.

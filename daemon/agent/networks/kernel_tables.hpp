@@ -16,6 +16,13 @@ namespace skep::agent {
 // Blocks for milliseconds. Errors: internal if /proc can't be read.
 Result<std::set<model::Port>> listening_ports(const std::set<model::Port>& ports);
 
+// All TCP ports that have a listener. Blocks and fails in the same way.
+struct Listeners {
+  std::set<uint16_t> open;      // to remote clients
+  std::set<uint16_t> loopback;  // at a loopback address
+};
+Result<Listeners> tcp_listeners();
+
 // Whether a closed TCP socket has data or a FIN that its peer hasn't acknowledged. Sockets on
 // loopback don't count, nor those whose peer has been silent for some seconds. Blocks for
 // milliseconds. Errors: internal if /proc can't be read.

@@ -43,6 +43,10 @@ class Networks {
   virtual boost::asio::awaitable<Status> remove_local(std::string id) = 0;
   // The cluster's networks as last known to this node. Empty outside a cluster.
   virtual std::vector<model::Network> cluster_networks() const = 0;
+  // Whether new connections from here can reach the task on that network, or this node doesn't use the network.
+  virtual bool leads_to(model::NetworkId network, model::TaskId task) const = 0;
+  // Whether the managers' word has arrived that a service publishes this port.
+  virtual bool publishes(model::Port port) const = 0;
   // The network drivers that work on this node, sorted by name.
   struct Driver {
     std::string name;     // as in `network create -d`

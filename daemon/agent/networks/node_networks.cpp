@@ -143,6 +143,15 @@ std::map<model::Port, bool> NodeNetworks::public_ports() {
   return ports;
 }
 
+bool NodeNetworks::leads_to(model::NetworkId network, model::TaskId task) const {
+  const auto found = cluster.all().find(network);
+  if (found == cluster.all().end()) return true;
+  const NetworkReconciler& own = found->second;
+  if (!own.is_ingress() && !own.wanted()) return true;
+  const auto* entry = own.table().find<endpoints::TaskEntry>(task.bits);
+  return entry && entry->serves && !own.behind() && !own.busy();
+}
+
 asio::awaitable<Result<Networks::Firewall>> NodeNetworks::firewall(std::vector<model::Port> ports) {
   constexpr size_t kPortsMax = 1024;  // of skep/network.h
   const std::map<model::Port, bool> heeding = public_ports();

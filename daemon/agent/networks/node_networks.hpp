@@ -31,6 +31,8 @@ class NodeNetworks final : public Networks {
   asio::awaitable<Result<std::string>> create_local(model::NetworkSpec spec) override;
   asio::awaitable<Status> remove_local(std::string id) override;
   std::vector<model::Network> cluster_networks() const override { return cluster.list(); }
+  bool leads_to(model::NetworkId network, model::TaskId task) const override;
+  bool publishes(model::Port port) const override { return cluster.ingress_ports().contains(port); }
   std::vector<Driver> drivers() const override;
   asio::awaitable<Result<Firewall>> firewall(std::vector<model::Port> ports) override;
 

@@ -186,7 +186,8 @@ void TaskController::assign(const AssignedTask& assigned) {
     reload_due_ = true;
     container_.changed().notify();
   }
-  if (assigned.service_labels != stored_.assigned.service_labels) {
+  if (assigned.service_labels != stored_.assigned.service_labels ||
+      assigned.task.served_ports != stored_.assigned.task.served_ports) {
     ports_due_ = true;
     container_.changed().notify();
   }
@@ -442,16 +443,16 @@ asio::awaitable<void> TaskController::starting_step() {
     co_await container_.changed().changed();
     note_health();
   }
-  std::string not_listening;
-  if (!checked) not_listening = co_await await_listening();
+  const std::string not_listening = co_await await_listening();
   // An update would go on at once if the first report of RUNNING didn't name a closed port.
-  co_await check_ports();
   ports_due_ = true;
+  if (goes_on()) co_await check_ports();
   if (!goes_on()) co_return;
   model::Conditions& conditions = stored_.status.conditions;
   if (!not_listening.empty()) {
     warn({ErrorKind::deadline, not_listening});
     if (!has_closed_ports()) conditions.set({ConditionKind::not_listening, not_listening});
+    ports_due_ = true;
   }
   if (std::string warnings = container_.warnings(); !warnings.empty())
     conditions.set({ConditionKind::degraded, std::move(warnings)});
@@ -484,7 +485,8 @@ asio::awaitable<void> TaskController::running_step() {
     note_log_problem();
     check_within(node_.options.log_problem_period);
   }
-  if (ports_due_ || has_closed_ports()) {
+  if (next_port_look_) check_within(*next_port_look_ - base::mono_time());
+  if (ports_due_ || (next_port_look_ && base::mono_time() >= *next_port_look_)) {
     co_await check_ports();
   } else if (period) {
     co_await container_.changed().changed_within(*period);

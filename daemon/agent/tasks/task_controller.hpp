@@ -130,10 +130,12 @@ class TaskController final : private ContainerOwner {
   asio::awaitable<std::vector<std::string>> look_at_anonymous_volumes();
 
   // listening.cpp defines the following.
-  // Waits until the task listens on its published ports. Returns a warning if it listens on none of
-  // them in time.
+  // Whether others can reach the task, so that the managers should know where it listens.
+  bool tells_its_ports() const;
+  // Waits until the task listens on its published ports, and where its predecessor did. Returns a warning
+  // if it listens on none of the former in time. Makes it unhealthy if it has moved from a port that it must serve.
   asio::awaitable<std::string> await_listening();
-  // Brings a running task's conditions about its ports up to date, or waits until that is due.
+  // Brings what the status says of the task's ports up to date, and sets the time of the next look.
   asio::awaitable<void> check_ports();
   // Whether the task has one of those conditions.
   bool has_closed_ports() const;
@@ -185,6 +187,7 @@ class TaskController final : private ContainerOwner {
   bool awaits_volumes_ = false;
   bool drained_ = false;
   bool ports_due_ = true;  // check_ports() should look now
+  std::optional<base::MonoTime> first_port_look_, next_port_look_;
   // What reload_step() has applied. Neither is stored: a restarted skepd applies everything again.
   uint64_t reloaded_version_ = 0;  // the spec version whose files the program was told to read
   bool reload_due_ = true;

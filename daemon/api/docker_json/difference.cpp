@@ -48,8 +48,8 @@ void compare(const Json& before, const Json& after, const std::string& path,
 }
 
 Json normalised(model::ServiceSpec spec) {
-  spec.as_given.clear();
   spec = with_defaults(std::move(spec));
+  spec.as_given.clear();
   if (!spec.task.placement) spec.task.placement.emplace();
   // Compare images by their full names, because clients abbreviate them differently: "nginx" and
   // "docker.io/library/nginx" are the same image.

@@ -3,6 +3,7 @@
 //
 // Endpoint, UpdateStatus and JobStatus are set by the managers, and ignored in requests.
 // SPDX-License-Identifier: Apache-2.0
+#include "core/rules/serving.hpp"
 #include "daemon/api/docker_json/tables.hpp"
 
 #include "core/rules/modes.hpp"
@@ -145,6 +146,11 @@ Status Codec<model::UpdateConfig>::parse(const Json& json, model::UpdateConfig& 
   out.parallelism = 0;
   SKEP_TRY(parse_fields(json, out, path));
   if (!find_field(json, "Monitor")) note_given(Path{&path, "Monitor"}, nullptr);
+  // Where these are left open, skep chooses (core/rules/serving.hpp).
+  for (const char* name : {"FailureAction", "Order"}) {
+    const Json* given = find_field(json, name);
+    if (!given || is_blank(*given)) note_given(Path{&path, name}, nullptr);
+  }
   return {};
 }
 
@@ -211,13 +217,20 @@ model::ServiceSpec with_defaults(model::ServiceSpec spec) {
   // Show no default update or rollback settings for a job. Clients send this spec back when they
   // update the service, and a job with such settings is refused.
   if (!model::is_job(spec.mode)) {
+    const bool updates_overlap = model::starts_first_by_default(spec, model::Direction::update);
+    const bool rollbacks_overlap = model::starts_first_by_default(spec, model::Direction::rollback);
     if (!spec.update) spec.update.emplace();
     if (!spec.rollback) spec.rollback.emplace();
+    if (updates_overlap) spec.update->order = model::UpdateOrder::start_first;
+    if (rollbacks_overlap) spec.rollback->order = model::UpdateOrder::start_first;
   }
   if (!spec.endpoint) spec.endpoint.emplace();
-  // `as_given` makes absent or empty fields print as the client sent them. Drop its entries for the
-  // field Monitor, so that the default value is printed instead.
-  std::erase_if(spec.as_given, [](const auto& entry) { return entry.first.ends_with("/Monitor"); });
+  // `as_given` makes absent or empty fields print as the client sent them. Drop its entries for
+  // these fields, so that their default values are printed instead.
+  std::erase_if(spec.as_given, [](const auto& entry) {
+    return entry.first.ends_with("/Monitor") || entry.first.ends_with("Config/FailureAction") ||
+           entry.first.ends_with("Config/Order");
+  });
   return spec;
 }
 

@@ -5,6 +5,8 @@
 
 #include <utility>
 
+#include "core/base/text.hpp"
+#include "core/model/limits.hpp"
 #include "daemon/api/docker_json/tables.hpp"
 
 namespace skep::docker_json {
@@ -58,6 +60,10 @@ Status parse_deploy_field(const std::string& key, const Json& json, StackDeploy&
   if (key == "Notes") return Codec<std::vector<std::string>>::parse(json, change.notes, path);
   if (key == "Unmet") return Codec<std::vector<std::string>>::parse(json, deploy.unmet, path);
   if (key == "Message") return Codec<std::string>::parse(json, change.message, path);
+  if (key == "Built") return Codec<std::vector<std::string>>::parse(json, deploy.built, path);
+  if (key == "KeepsDigest")
+    return Codec<std::vector<std::string>>::parse(json, deploy.keeps_digest, path);
+  if (key == "Backup") return Codec<std::string>::parse(json, change.backup, path);
   if (key == "SkipJobs") return Codec<bool>::parse(json, change.skips_jobs, path);
   return fail(ErrorKind::invalid, "a deploy has no field " + key);
 }
@@ -79,6 +85,10 @@ Result<StackDeploy> parse_stack_deploy(std::string_view text) {
   constexpr size_t kExternalVolumesMax = 256;  // each may be searched for on all nodes
   if (deploy.external_volumes.size() > kExternalVolumesMax)
     return fail(ErrorKind::too_large, "a stack can have 256 external volumes; split the stack");
+  if (std::max(deploy.built.size(), deploy.keeps_digest.size()) > model::kStackServicesMax)
+    return fail(ErrorKind::too_large, "Built and KeepsDigest take one entry for each service");
+  if (deploy.change.backup.size() > 64 || !model::is_alphanumeric(deploy.change.backup))
+    return fail(ErrorKind::invalid, "Backup: expected a backup's id");
   constexpr size_t kVolumesFromMax = 256;  // each may need an image
   if (deploy.volumes_from.size() > kVolumesFromMax)
     return fail(ErrorKind::too_large,

@@ -25,6 +25,10 @@ struct StackDeploy {
   std::vector<std::string> external_volumes;  // that must exist already
   std::vector<std::string> volumes_from;      // as "SERVICE:OWNER:ro" or "SERVICE:OWNER:rw"
   std::vector<std::string> unmet;             // see compose/translate.hpp
+  std::vector<std::string>
+      keeps_digest{};                // services whose tags are looked up only when they change
+  std::vector<std::string> built{};  // images that the project builds
+  bool awaits_builds = false;        // it is a dry run, so those may not exist yet
 };
 
 // Parses the body of a stack deploy, on any thread. Fails with `invalid` or `unimplemented`; the

@@ -15,6 +15,7 @@ using Spec = model::ClusterSpec;
 const Rows<Spec> kOrchestrationRows = {
     {"TaskHistoryRetentionLimit", SKEP_AT(task_history_limit)},
     {"HoldFeatureLevel", SKEP_AT(hold_feature_level), Show::if_not_empty},
+    {"ImageCheck", SKEP_AT(checks_images), Show::if_not_null},
 };
 
 // Defines the JSON field for the raft setting ElectionTick or HeartbeatTick, which can't be changed

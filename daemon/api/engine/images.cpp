@@ -191,8 +191,9 @@ Answer resolve_image(Context& context, const Request& request, Exchange&) {
   const std::optional<agent::RegistryAuth> auth =
       parse_registry_auth(request.registry_auth.value_or("")).value_or(std::nullopt);
   Result<agent::RemoteImage> found;
-  if (const auto held = resolve_stored_image(need_store(context).value_or(nullptr), name,
-                                             request.query_value("stack"))) {
+  if (const auto held =
+          resolve_stored_image(need_store(context).value_or(nullptr), name,
+                               request.query_value("stack"), request.query_value("stack"))) {
     found = *held;
   } else {
     found = co_await context.images.resolve(name, auth);

@@ -280,7 +280,8 @@ Answer update_service(Context& context, const Request& request, Exchange&) {
   if (canary.value_or(1) < 1)
     co_return fail(ErrorKind::invalid, "query canary: must be at least 1");
   manager::UpdateService update{service->id, version, after,
-                                static_cast<uint64_t>(canary.value_or(0))};
+                                static_cast<uint64_t>(canary.value_or(0)),
+                                request.query_flag("rollback-on-failure")};
   SKEP_CO_TRY(co_await api::write(context, std::move(update)));
   co_return Response::json(with_warnings("{\"Warnings\":null}", warnings))
       .about("service", after.name)

@@ -119,6 +119,12 @@ Answer unlock(Context& context, const Request& request, Exchange&) {
 
 }  // namespace
 
+const store::View* leaders_store(const Context& context) {
+  const store::View* store = context.control.store();
+  const bool leads = context.control.leader() == context.control.membership().node;
+  return leads && store && store->cluster() ? store : nullptr;
+}
+
 Result<const store::View*> need_whole_store(const Context& context) {
   const store::View* store = context.control.store();
   if (store && store->cluster()) return store;

@@ -153,6 +153,7 @@ extern const Routes kServiceRoutes;
 extern const Routes kPlacementGroupRoutes;
 extern const Routes kRolloutRoutes;
 extern const Routes kStackRoutes;
+extern const Routes kDeployRoutes;
 extern const Routes kStackVolumeRoutes;
 extern const Routes kComposeRoutes;
 extern const Routes kTaskRoutes;
@@ -194,6 +195,8 @@ extern const Routes kAbsentRoutes;
 Result<const store::View*> need_store(const Context& context);
 // The same, but whatever the scope. Nothing that is read from it may reach a scoped user unchecked.
 Result<const store::View*> need_whole_store(const Context& context);
+// The whole store, if this node leads; else null.
+const store::View* leaders_store(const Context& context);
 
 // Like Control::write(). With a scope, it also refuses the kinds of write that such a user never makes,
 // and the removal of what the user's stacks don't own. No error then names anything hidden.

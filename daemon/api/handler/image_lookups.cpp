@@ -62,10 +62,11 @@ Result<std::optional<agent::RegistryAuth>> parse_registry_auth(const std::string
 
 std::optional<agent::RemoteImage> resolve_stored_image(const store::View* store,
                                                        const std::string& reference,
-                                                       std::string_view stack) {
+                                                       std::string_view stack,
+                                                       std::string_view builder) {
   const store::Row<model::Cluster> cluster = store ? store->cluster() : nullptr;
   const auto* stored =
-      cluster ? requests::find_stored_image(cluster->images, reference, stack) : nullptr;
+      cluster ? requests::find_stored_image(cluster->images, reference, stack, builder) : nullptr;
   if (!stored) return std::nullopt;
   agent::RemoteImage found{stored->digest, stored->media_type, stored->manifest_size, {}};
   for (const model::PlatformManifest& one : stored->platforms)
@@ -87,8 +88,9 @@ void pin_stored_image(const store::View& store, const model::TaskSpec* before,
   const bool has_platforms =
       !platforms_of(task).empty() && (!before || platforms_of(task) != platforms_of(*before));
   if (is_pinned(task) && has_platforms) return;
-  if (const auto stored = resolve_stored_image(&store, task.container.image, stack))
-    pin_image(task, *stored);
+  auto stored = resolve_stored_image(&store, task.container.image, stack, stack);
+  if (!stored) stored = resolve_stored_image(&store, task.container.image, stack);
+  if (stored) pin_image(task, *stored);
 }
 
 // Writes the digest and the platforms exactly as Docker's clients would, so that a later deploy by

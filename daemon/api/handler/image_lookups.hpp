@@ -27,7 +27,8 @@ Result<std::optional<agent::RegistryAuth>> parse_registry_auth(const std::string
 // `stack` owns count too.
 std::optional<agent::RemoteImage> resolve_stored_image(const store::View* store,
                                                        const std::string& reference,
-                                                       std::string_view stack = "");
+                                                       std::string_view stack = "",
+                                                       std::string_view builder = "");
 // The stack whose own images count for `spec`. None do if an administrator gives the service access to
 // the host, because their uploader would become root. Points into `spec`.
 std::string_view stack_for_images(const model::Principal& principal,

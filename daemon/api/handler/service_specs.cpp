@@ -66,8 +66,10 @@ void warn_of_anonymous_volumes(const model::ServiceSpec& before, const model::Se
 Status settle_schedule(model::ServiceSpec& spec) {
   const auto label = spec.labels.find(std::string(model::kScheduleLabel));
   if (label == spec.labels.end()) return {};
-  SKEP_TRY_ASSIGN(const model::Schedule schedule, model::parse_schedule(label->second));
-  SKEP_TRY(base::find_time_zone(schedule.zone));
+  if (label->second != model::kScheduleOff) {
+    SKEP_TRY_ASSIGN(const model::Schedule schedule, model::parse_schedule(label->second));
+    SKEP_TRY(base::find_time_zone(schedule.zone));
+  }
   if (spec.task.restart) return {};
   spec.task.restart = model::RestartPolicy{.condition = model::RestartCondition::none};
   spec.as_given.erase("/TaskTemplate/RestartPolicy");
@@ -226,6 +228,11 @@ Status settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,
   const model::ClusterSpec& cluster = store.cluster()->spec;
   SKEP_TRY(agent::check_log_patterns("TaskTemplate.LogDriver", model::log_driver_of(spec.task)));
   SKEP_TRY(settle_schedule(spec));
+  // A Compose file's variable can't leave a label out.
+  for (const model::FeatureLabel* label : model::feature_labels_in(spec.labels)) {
+    if (label->may_be_off && model::label_value(spec.labels, label->name) == "off")
+      spec.labels.erase(std::string(label->name));
+  }
   SKEP_TRY(data::check_volume_options(store, before, spec));
   if (before) spec.task.guarded_volumes = before->task.guarded_volumes;
   spec.task.confined = before && before->task.confined;

@@ -299,6 +299,7 @@ Dispatcher::Dispatcher() {
                                kPlacementGroupRoutes,
                                kRolloutRoutes,
                                kStackRoutes,
+                               kDeployRoutes,
                                kStackVolumeRoutes,
                                kComposeRoutes,
                                kVolumeRecordRoutes};

@@ -1,30 +1,32 @@
-// skep's own endpoints for stacks: deploy, rollback, stop, start and history (docs/reference/api.md#stacks).
+// skep's own endpoints for stacks: deploy, rollback, stop and start (docs/reference/api.md#stacks).
 //
 // A deploy or rollback is first parsed and tried as a dry run (a *preview*) on a worker thread. It
 // is sent to the leader only if the dry run succeeds and changes something.
 // SPDX-License-Identifier: Apache-2.0
+#include <fmt/core.h>
+
 #include <nlohmann/json.hpp>
 #include <string>
 #include <vector>
 
 #include "compose/translate.hpp"
-#include "core/base/time_text.hpp"
+#include "core/base/units.hpp"
 #include "core/data/replicas.hpp"
 #include "core/model/stack.hpp"
 #include "core/requests/image_requests.hpp"
 #include "core/requests/stack_requests.hpp"
 #include "core/requests/stack_rights.hpp"
 #include "core/rules/files.hpp"
-#include "core/rules/image_reference.hpp"
 #include "core/rules/local_volumes.hpp"
-#include "core/rules/platforms.hpp"
 #include "core/rules/project_folders.hpp"
 #include "core/rules/roles.hpp"
 #include "core/rules/scopes.hpp"
+#include "core/rules/serving.hpp"
 #include "core/rules/system_objects.hpp"
 #include "core/scheduler/groups.hpp"
 #include "core/store/view.hpp"
 #include "core/update/match.hpp"
+#include "core/update/slot_update.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/docker_json/stack.hpp"
 #include "daemon/api/handler/context.hpp"
@@ -34,8 +36,8 @@
 #include "daemon/api/handler/volume_checks.hpp"
 #include "daemon/api/skep/image_volumes.hpp"
 #include "daemon/api/skep/shown_changes.hpp"
+#include "daemon/api/skep/stack_images.hpp"
 #include "daemon/api/status/facts.hpp"
-#include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/random_ids.hpp"
 #include "sdk/os/json.hpp"
 
@@ -180,6 +182,10 @@ Status settle_in_stack(const store::View& store, const docker_json::StackDeploy&
   if (before) SKEP_TRY(check_left_data(before->task.container, spec.task.container, own));
   if (before && before->mode.index() != spec.mode.index()) before = nullptr;
   if (before) spec.task.force_update = before->task.force_update;
+  // An exported file names the digest, which is no change.
+  if (before && before->labels.contains(model::kStackImageLabel) &&
+      model::label_value(spec.labels, model::kStackImageLabel) == before->task.container.image)
+    spec.labels[model::kStackImageLabel] = before->labels.at(model::kStackImageLabel);
   if (before && deploy.keeps_replicas.contains(spec.name))
     spec.mode = requests::as_started(*before).mode;
   SKEP_TRY(settle_spec(spec, before, store, own));
@@ -236,6 +242,35 @@ Result<std::vector<model::VolumeNews>> admit_mounts(store::Draft& after, const A
   return all;
 }
 
+constexpr const char* kOverlapNote =
+    " starts its new task before it stops the old one, so its site stays up; if two mustn't run at "
+    "once, as with a scheduler, set deploy.update_config.order to stop-first";
+
+// Whether a revision of the stack has replaced the service's tasks before, start-first by default.
+bool has_overlapped(const requests::Stack& stack, const std::string& service) {
+  const model::ServiceSpec* last = nullptr;
+  for (const auto& revision : stack.revisions) {
+    const model::ServiceSpec* spec = revision->spec_of(service);
+    if (spec && last && revision->deploy.begun_at &&
+        update::replaces_tasks(last->task, spec->task) &&
+        model::starts_first_by_default(*spec, model::Direction::update))
+      return true;
+    last = spec;
+  }
+  return false;
+}
+
+// One service's command may have the password of another.
+StackValues values_of(const store::View& store, const requests::Stack& before,
+                      const model::StackChange& change) {
+  StackValues values;
+  for (const auto& [name, service] : before.services) {
+    for (const auto& spec : store.specs_of(service->id)) values.add(*spec);
+  }
+  for (const model::ServiceSpec& spec : change.services) values.add(spec);
+  return values;
+}
+
 // Applies `change` to an uncommitted view of the store (store::Draft) as a dry run, and describes
 // the result. Fails like preview_deploy().
 Result<StackPreview> preview_change(const store::View& store, const Asker& asker,
@@ -255,13 +290,10 @@ Result<StackPreview> preview_change(const store::View& store, const Asker& asker
   requests::Stack before = requests::read_stack(store, change.stack);
   const requests::Stack after = requests::read_stack(draft, change.stack);
 
-  StackValues hidden;  // one service's command may have the password of another
-  for (const auto& [name, service] : before.services) {
-    for (const auto& spec : store.specs_of(service->id)) hidden.add(*spec);
-  }
-  for (const model::ServiceSpec& spec : change.services) hidden.add(spec);
+  const StackValues hidden = values_of(store, before, change);
 
   nlohmann::json json;
+  json["Notes"] = nlohmann::json::array();
   nlohmann::json& changes = json["Changes"];
   for (const auto& one : change.networks) changes += change_json("network", one.name, "create");
   for (const auto& one : change.configs) changes += change_json("config", one.name, "create");
@@ -278,6 +310,9 @@ Result<StackPreview> preview_change(const store::View& store, const Asker& asker
     const std::string action = changes.back()["Action"];
     if (action == "keep") continue;
     switches = switches || action != "retry";
+    if (action == "update" && changes.back().contains("Restarts") && change.rollback_to == 0 &&
+        update::starts_first_by_default(draft, service) && !has_overlapped(before, spec.name))
+      json["Notes"] += spec.name + kOverlapNote;
     Status may = model::may_use_host(principal, model::host_access(spec));
     if (const auto& present = before.services[spec.name]; may && present)
       may = may_change_service(principal, store, *present);
@@ -285,7 +320,7 @@ Result<StackPreview> preview_change(const store::View& store, const Asker& asker
       may = may_steer_group(principal, draft, spec,
                             present ? store.spec_of(*present).get() : nullptr);
     if (!may) return fail(may.error().within("service " + spec.name));
-    if (change.rollback_to != 0 && service.job)
+    if (change.rollback_to != 0 && service.job && !service.is_scheduled())
       warnings.push_back("the job " + spec.name + " isn't run again, and what it did isn't undone");
   }
   if (change.rollback_to == 0 && change.reason.empty() &&
@@ -361,122 +396,6 @@ Result<StackPreview> preview_deploy(const store::View& store, const Asker& asker
 // The size limit for a deploy's body. It is large because the body has all of the stack's configs
 // and secrets in base64, even unchanged ones.
 constexpr uint64_t kDeployBytesMax = 16 << 20;
-constexpr size_t kLookupsAtOnce = 8;
-
-// The image tags of one stack deploy that must be resolved to digests at a registry.
-struct TagLookups {
-  struct Tag {
-    // For each service that uses this image tag: its new task template and its current spec.
-    std::vector<std::pair<model::TaskSpec*, store::Row<model::ServiceSpec>>> users;
-    Result<agent::RemoteImage> found;
-  };
-  std::map<std::pair<std::string, std::string>, Tag> tags;  // by image and login
-  decltype(tags)::iterator next;
-};
-
-// Resolves image tags from `lookups` until none is left. It shares ownership of `lookups`, because
-// it may outlive a cancelled request.
-asio::awaitable<void> look_up_tags(agent::Images& images, std::shared_ptr<TagLookups> lookups) {
-  while (lookups->next != lookups->tags.end()) {
-    const auto tag = lookups->next++;
-    const auto login = parse_registry_auth(tag->first.second).value_or(std::nullopt);
-    tag->second.found = co_await images.resolve(tag->first.first, login);
-  }
-}
-
-// Whether a rollback of the stack has taken the stored image `digest` from the service, and nobody has
-// built or pushed it again since.
-bool was_rolled_back(const store::View& store, const model::ServiceSpec& present,
-                     const std::string& digest) {
-  const auto has_it = [&](const model::ServiceSpec& spec) {
-    return spec.name == present.name && spec.task.container.image.ends_with("@" + digest);
-  };
-  if (has_it(present)) return false;
-  model::WallTime pushed_at;
-  for (const model::StoredImage& image : store.cluster()->images) {
-    if (image.digest == digest) pushed_at = std::max(pushed_at, image.pushed_at);
-  }
-  bool had_it = false;
-  for (const auto& revision : requests::read_stack(store, present.owner).revisions) {
-    const bool has = std::ranges::any_of(revision->services, has_it);
-    if (had_it && !has && revision->rollback_to != 0 && revision->meta.created_at > pushed_at)
-      return true;
-    had_it = has;
-  }
-  return false;
-}
-
-// Pins the task's image to the digest in `found`, the result of a registry lookup. Also takes the
-// platforms from `found`, unless the user chose some. As an exception, keeps the platform list of
-// the previous spec, `before`, if that spec has the same digest and allows every platform in
-// `found`. Docker's client may have written the same platforms differently, which must not look
-// like a change.
-void pin_for_stack(model::TaskSpec& task, const agent::RemoteImage& found,
-                   const model::ServiceSpec* before) {
-  const auto was_allowed = [&](const agent::RemoteImage::Platform& one) {
-    return one.architecture == "arm" || !before->task.placement ||
-           model::allows_platform(before->task.placement->platforms, {one.architecture, one.os});
-  };
-  if (before && before->task.container.image.ends_with("@" + found.digest) &&
-      std::ranges::all_of(found.platforms, was_allowed) && keep_digest(&before->task, task))
-    return;
-  const std::optional<model::Placement> chosen = task.placement;
-  task.container.image =
-      model::familiar_image_name(model::full_image_name(task.container.image));  // with :latest
-  pin_image(task, found);
-  if (chosen && !chosen->platforms.empty()) task.placement = chosen;
-}
-
-// Sets each service's registry login and image digest, as Docker's CLI would. Returns warnings.
-asio::awaitable<Result<std::vector<std::string>>> pin_images(Context& context,
-                                                             const model::Principal& principal,
-                                                             docker_json::StackDeploy& deploy,
-                                                             requests::RegistryAnswers& answers) {
-  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
-  const auto lookups = std::make_shared<TagLookups>();
-  std::set<std::string> warnings;
-  for (model::ServiceSpec& spec : deploy.change.services) {
-    model::TaskSpec& task = spec.task;
-    const std::string image = task.container.image;
-    spec.labels[model::kStackLabel] = spec.owner = deploy.change.stack;
-    const store::Row<model::Service> service = store->service_by_name(spec.name);
-    const store::Row<model::ServiceSpec> before = service ? store->spec_of(*service) : nullptr;
-    SKEP_CO_TRY(login_is_usable(task.registry_auth));
-    if (before && task.registry_auth.empty())
-      task.registry_auth = inherited_login(principal, before->task, image);
-    const bool fixed = image.find('@') != std::string::npos || model::is_image_id(image);
-    if (before && (fixed || deploy.resolve_image != "always") &&
-        (keep_digest(&before->task, task) || before->task.container.image == image))
-      continue;
-    if (model::is_image_id(image)) continue;
-    if (const auto held = resolve_stored_image(store, image, stack_for_images(principal, spec))) {
-      if (before && was_rolled_back(*store, *before, held->digest) &&
-          keep_digest(&before->task, task)) {
-        warnings.insert("the newest build of " + image + " was rolled back, so " + spec.name +
-                        " keeps its image; to try again, build or push it anew");
-      } else {
-        pin_for_stack(task, *held, before.get());
-      }
-    } else if (deploy.resolve_image != "never") {
-      lookups->tags[{image, task.registry_auth}].users.emplace_back(&task, before);
-    }
-  }
-  lookups->next = lookups->tags.begin();
-  async::CoroutineGroup group(context.loop.get_executor());
-  for (size_t i = 0; i < kLookupsAtOnce; ++i) group.start(look_up_tags(context.images, lookups));
-  co_await group.done();
-  for (const auto& [key, tag] : lookups->tags) {
-    for (const auto& [task, before] : tag.users) {
-      if (tag.found) {
-        pin_for_stack(*task, *tag.found, before.get());
-      } else {
-        warnings.insert(without_lookup(tag.found.error(), before ? &before->task : nullptr, *task));
-      }
-      answers[task->container.image] = tag.found.map([](const auto&) {});
-    }
-  }
-  co_return std::vector(warnings.begin(), warnings.end());
-}
 
 using PlanStack = std::function<Result<StackPreview>(const store::View&, Asker)>;
 
@@ -497,6 +416,12 @@ Answer switch_stack(Context& context, const Request& request, const PlanStack& p
                    "stack " + name + " was changed since the preview; preview it again");
   if (preview.change.rollback_to == 0 && preview.change.reason.empty())
     SKEP_CO_TRY(co_await refuse_closed_ports(context, preview.change.services));
+  if (const std::string_view text = request.query_value("timeout"); !text.empty()) {
+    preview.change.timeout = model::parse_duration(text).value_or(model::Nanoseconds());
+    if (preview.change.timeout.count() <= 0 || preview.change.timeout > std::chrono::years(1))
+      co_return fail(ErrorKind::invalid,
+                     "query timeout: expected a duration up to 8760h, such as 10m");
+  }
   Response answer = Response::json(std::move(preview.answer));
   if (request.query_flag("dry-run")) co_return std::move(answer).about("dry-run", "true");
   SKEP_CO_TRY(co_await tell_of_volumes(context, std::move(preview.news)));
@@ -512,6 +437,8 @@ Answer deploy_stack(Context& context, const Request& request, Exchange&) {
   const auto parse = [&]() -> Status {
     SKEP_TRY_ASSIGN(deploy, docker_json::parse_stack_deploy(request.body));
     deploy.change.stack = request.parameter("name");
+    deploy.change.goes_back = !request.query_flag("no-rollback");
+    deploy.awaits_builds = request.query_flag("dry-run");
     return requests::check_stack_bounds(deploy.change);
   };
   SKEP_CO_TRY(co_await read.run(parse));
@@ -568,6 +495,11 @@ Answer roll_back_stack(Context& context, const Request& request, Exchange&) {
     for (const auto& revision : requests::read_stack(store, name).revisions) {
       for (size_t i = 0; revision->number == change.rollback_to && i < change.services.size(); ++i)
         warn_of_kept_labels(revision->services[i], change.services[i], warnings);
+      if (revision->number > change.rollback_to && !revision->deploy.backup.empty())
+        warnings.push_back(fmt::format(
+            "the data stays as it is; for that from before revision {}, run `skep backup restore "
+            "--stack {} --backup {} --replace`",
+            revision->number, name, revision->deploy.backup));
     }
     return preview_change(store, asker, std::move(change), warnings);
   };
@@ -584,25 +516,6 @@ Answer set_stack_state(Context& context, const Request& request, Exchange&) {
   co_return co_await switch_stack(context, request, plan);
 }
 
-std::string revision_json(const store::Row<model::StackRevision>& revision) {
-  nlohmann::json json;
-  json["Revision"] = revision->number;
-  json["CreatedAt"] = model::time_text(revision->meta.created_at);
-  json["User"] = revision->user;
-  json["Reason"] = revision->reason;
-  json["Message"] = revision->message;
-  json["Changed"] = revision->changed;
-  return json_text(json);
-}
-
-Result<List> select_revisions(const store::View& store, const Request& request) {
-  const std::string& name = request.parameter("name");
-  requests::Stack stack = requests::read_stack(store, name);
-  if (stack.services.empty())
-    return fail(ErrorKind::not_found, "stack " + name + " not found; see `skep stack ls`");
-  return list_of(std::move(stack.revisions), &revision_json);
-}
-
 }  // namespace
 
 const Routes kStackRoutes = {
@@ -613,8 +526,6 @@ const Routes kStackRoutes = {
      kStackDeploy, Fresh::required},
     {"POST", "/skep/v1/stacks/{name}/start", &set_stack_state<requests::StackState::started>,
      kStackDeploy, Fresh::required},
-    {"GET", "/skep/v1/stacks/{name}/history", &list_route<select_revisions>, kStackRead,
-     Fresh::required},
 };
 
 }  // namespace skep::api

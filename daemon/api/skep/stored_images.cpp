@@ -54,6 +54,7 @@ Answer list_stored_images(Context& context, const Request& request, Exchange&) {
     if (!request.query_value("stack").empty() && image.owner != owner_of_upload(request)) continue;
     nlohmann::json& row = list.emplace_back();
     row["Stack"] = image.owner;
+    row["BuiltFor"] = image.built_for;
     row["Name"] = model::familiar_image_name(image.name);
     row["Digest"] = image.digest;
     row["Size"] = image.size;
@@ -206,6 +207,8 @@ Answer push_stored_image(Context& context, const Request& request, Exchange& exc
   }
   SKEP_CO_TRY_ASSIGN(auto image, requests::plan_stored_image(name, manifests, extended));
   image.owner = owner_of_upload(request);
+  if (request.query_flag("built") && cluster->feature_level >= model::FeatureLevel::releases)
+    image.built_for = request.query_value("stack");
   std::optional<manager::Digests> usable;
   if (context.scope) {
     SKEP_CO_TRY_ASSIGN(usable, co_await visible_blobs(context));

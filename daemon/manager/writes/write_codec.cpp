@@ -141,6 +141,7 @@ void fields(auto& visit, Is<UpdateService> auto& value) {
   SKEP_FIELD(version);
   SKEP_MODEL_FIELD(spec);
   SKEP_FIELD(canary);
+  SKEP_FIELD(goes_back);
 }
 
 void fields(auto& visit, Is<RollbackService> auto& value) {

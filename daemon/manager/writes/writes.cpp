@@ -149,7 +149,9 @@ struct Performer {
       return nothing(
           requests::begin_canary(draft, write.service, write.version, write.spec, write.canary));
     }
-    return nothing(requests::update_service(draft, write.service, write.version, write.spec));
+    SKEP_TRY(requests::update_service(draft, write.service, write.version, write.spec));
+    if (write.goes_back) requests::go_back_on_failure(draft, write.service);
+    return nothing(Status());
   }
   Result<std::string> operator()(const RollbackService& write) {
     return nothing(requests::rollback_service(draft, write.service, write.version));

@@ -52,7 +52,8 @@ struct UpdateService {
   model::ServiceId service;
   uint64_t version = 0;
   model::ServiceSpec spec;
-  uint64_t canary = 0;  // slots after which the update stops; 0: no limit
+  uint64_t canary = 0;     // slots after which the update stops; 0: no limit
+  bool goes_back = false;  // see Rollout::goes_back
 };
 struct PromoteCanary {
   model::ServiceId service;

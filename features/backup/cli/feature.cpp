@@ -181,8 +181,9 @@ void add_list(const cli::Command& group, const Daemon& daemon) {
       const bool is_own = one.cluster == cli::text_at(info, "/Swarm/Cluster/ID");
       row["Origin"] = one.cluster + (is_own ? " (this one)" : "");
       row["Time"] = second_text(one.time);
-      row["State"] =
-          std::string(one.complete ? "complete" : "partial") + (one.pinned ? ", pinned" : "");
+      row["State"] = std::string(one.complete ? "complete" : "partial") +
+                     (one.pinned ? ", pinned" : "") +
+                     (one.stack.empty() ? "" : ", only " + one.stack);
       row["Volumes"] = std::to_string(one.volumes);
       row["Size"] = cli::format_decimal_bytes(one.bytes);
     }
@@ -346,7 +347,9 @@ skep backup off
 
 }  // namespace
 
-constinit const CliFeature kCli = {
-    .add_commands = &add_backup_commands, .examples = kExamples, .before_upgrade = &tell_growth};
+constinit const CliFeature kCli = {.add_commands = &add_backup_commands,
+                                   .examples = kExamples,
+                                   .save_stack = &save_stack,
+                                   .before_upgrade = &tell_growth};
 
 }  // namespace skep::backup

@@ -46,6 +46,28 @@ Result<model::Labels> read_variables(const std::string& path) {
   return variables;
 }
 
+// Posts `body` to `path`, shows the lines of the job that this starts, and returns its report.
+Result<JobReport> attend(const cli::Daemon& manager, const std::string& path,
+                         const cli::Json& body) {
+  std::string result, lines;
+  model::WallTime printed_at = cli::now();
+  const cli::FramedStream::Sink take = [&](cli::OutputStream stream, std::string_view bytes) {
+    (stream == cli::OutputStream::standard_output ? result : lines) += bytes;
+    for (size_t end; (end = lines.find('\n')) != std::string::npos; lines.erase(0, end + 1))
+      show_job_line(lines.substr(0, end), printed_at);
+  };
+  cli::FramedStream frames;
+  Status taken;
+  const Status received = manager.download(path, body, [&](std::string_view chunk) {
+    return (taken = frames.feed(chunk, take)).has_value();
+  });
+  show_job_line(std::string(1, kProgressMark), printed_at);
+  SKEP_TRY(taken);
+  SKEP_TRY(received);
+  if (Result<JobReport> report = decode_text<JobReport>(result)) return report;
+  return fail(ErrorKind::unavailable, "the manager's answer was cut off");
+}
+
 }  // namespace
 
 void RepositoryFlags::add_to(const cli::Command& command) {
@@ -90,6 +112,14 @@ Result<Repository> RepositoryFlags::read(const cli::Strings& arguments) const {
   return repository;
 }
 
+Result<std::string> save_stack(const cli::Daemon& daemon, const std::string& stack) {
+  const Result<JobReport> report =
+      attend(daemon, "/skep/v1/stacks/" + cli::url_escape(stack) + "/backup", cli::Json::object());
+  if (!report)
+    return fail(report.error().within("nothing was deployed, because the backup has failed"));
+  return report->run.value_or(model::BackupRun()).backup;
+}
+
 Result<Settings> read_settings(const cli::Daemon& daemon) {
   return daemon.get(kBackupsPath).and_then(&decode<Settings>);
 }
@@ -106,23 +136,7 @@ Result<JobReport> request_job(const cli::Daemon& daemon, const JobRequest& reque
           ErrorKind::not_found,
           "the repository is a folder on a node that has left; run `skep backup init` again");
   }
-  std::string result, lines;
-  model::WallTime printed_at = cli::now();
-  const cli::FramedStream::Sink take = [&](cli::OutputStream stream, std::string_view bytes) {
-    (stream == cli::OutputStream::standard_output ? result : lines) += bytes;
-    for (size_t end; (end = lines.find('\n')) != std::string::npos; lines.erase(0, end + 1))
-      show_job_line(lines.substr(0, end), printed_at);
-  };
-  cli::FramedStream frames;
-  Status taken;
-  const Status received = manager.download(
-      kBackupsPath + "/jobs", encode(request),
-      [&](std::string_view chunk) { return (taken = frames.feed(chunk, take)).has_value(); });
-  show_job_line(std::string(1, kProgressMark), printed_at);
-  SKEP_TRY(taken);
-  SKEP_TRY(received);
-  if (Result<JobReport> report = decode_text<JobReport>(result)) return report;
-  return fail(ErrorKind::unavailable, "the manager's answer was cut off");
+  return attend(manager, kBackupsPath + "/jobs", encode(request));
 }
 
 }  // namespace skep::backup

@@ -25,6 +25,9 @@ struct RepositoryFlags {
 // reach the cluster's repository.
 Result<JobReport> request_job(const cli::Daemon& daemon, const JobRequest& request);
 
+// See CliFeature::save_stack.
+Result<std::string> save_stack(const cli::Daemon& daemon, const std::string& stack);
+
 Result<Settings> read_settings(const cli::Daemon& daemon);
 
 // Adds `restore` to the group `skep backup`.

@@ -6,7 +6,7 @@
 #include "cli/commands/task_rows.hpp"
 #include "cli/output/converge.hpp"
 #include "cli/output/terminal.hpp"
-#include "cli/stack/rollout.hpp"
+#include "cli/stack/watch.hpp"
 #include "cli/values.hpp"
 #include "core/base/printable.hpp"
 #include "core/base/text.hpp"
@@ -19,14 +19,12 @@ namespace skep::backup {
 namespace {
 
 using cli::Daemon, cli::now, cli::say, cli::Strings, cli::task_filters, cli::text_at;
-using cli::print_last_failures, cli::show_progress;
-using cli::ProgressEnd, cli::ProgressStep, cli::Rollout, cli::WaitOptions;
+using cli::ProgressEnd, cli::WaitOptions;
 
-// Prints why the service `name` doesn't start, and what the user can do.
+// Prints what the user can do if the service `name` lacks its image.
 Status explain_failed_start(const Daemon& daemon, const std::string& name) {
   SKEP_TRY_ASSIGN(const std::string filters, task_filters({}, "service", {name}));
   SKEP_TRY_ASSIGN(const Json tasks, daemon.get("/tasks?fold=1&filters=" + filters));
-  print_last_failures(daemon, tasks, {});
   for (const Json& task : tasks) {
     const Strings image = model::split(text_at(task, "/Spec/ContainerSpec/Image"), '@');
     if (image.size() != 2 || text_at(task, "/Status/State") != "rejected") continue;
@@ -42,30 +40,23 @@ Status explain_failed_start(const Daemon& daemon, const std::string& name) {
 // Waits as a deploy does for the services `names`, except for jobs and those that don't exist.
 Result<ProgressEnd> await_restored(const Daemon& daemon, const Strings& names,
                                    const WaitOptions& wait) {
-  SKEP_TRY_ASSIGN(const std::string filters, task_filters({"_up-to-date=true"}, "service", {}));
-  const model::WallTime deadline = wait.deadline();
-  std::optional<Rollout> rollout;
-  const auto poll = [&]() -> Result<ProgressStep> {
-    const Result<Json> tasks = daemon.get("/tasks?fold=1&filters=" + filters);
-    Result<Json> services = tasks ? daemon.get("/services?status=true") : tasks;
-    if (!services && now() > deadline) return fail(services.error());
-    if (!services) return ProgressStep{{{"trying again", services.error().message, {}}}};
-    Json changes = Json::array();
-    for (Json& service : *services) {
-      service.erase("UpdateStatus");  // an earlier update's failure isn't the restore's
-      const std::string name = text_at(service, "/Spec/Name");
-      if (!service.contains("JobStatus") && std::ranges::count(names, name) > 0)
-        changes.push_back({{"Kind", "service"}, {"Action", "create"}, {"Name", name}});
-    }
-    if (!rollout) rollout.emplace(Rollout::Kind::deploy, changes, *tasks, deadline);
-    return rollout->step(*services, *tasks, now());
-  };
-  Result<ProgressEnd> end = show_progress(poll, {wait.quiet});
-  if (end && *end == ProgressEnd::succeeded) return end;
+  SKEP_TRY_ASSIGN(const Json services, daemon.get("/services"));
+  // An earlier update's failure isn't the restore's.
+  cli::Awaited awaited{.options = "&monitor=1&ignore-updates=1"};
+  for (const Json& service : services) {
+    const std::string name = text_at(service, "/Spec/Name");
+    if (!service.contains("JobStatus") && std::ranges::count(names, name) > 0)
+      awaited.names.insert(name);
+  }
+  awaited.shown = awaited.names;
+  SKEP_TRY_ASSIGN(const Json before, cli::read_progress(daemon, ""));
+  awaited.since = text_at(before, "/Now");
+  SKEP_TRY_ASSIGN(const cli::Watched watched, cli::watch_services(daemon, awaited, wait));
+  if (watched.end == cli::Watched::End::up) return ProgressEnd::succeeded;
   say("What was restored stays. `skep status` lists the services that aren't up.", stderr);
-  if (rollout && !rollout->culprit().empty())
-    SKEP_TRY(explain_failed_start(daemon, rollout->culprit()));
-  return end;
+  if (watched.end == cli::Watched::End::interrupted) return ProgressEnd::waiting;
+  SKEP_TRY(explain_failed_start(daemon, watched.culprit));
+  return fail(ErrorKind::conflict, watched.failure);
 }
 
 struct RestoreFlags {

@@ -16,6 +16,8 @@ asio::awaitable<Status> store_backups(api::Context& context, model::Backups back
 
 // jobs.cpp
 api::Answer post_job(api::Context& context, const api::Request& request, api::Exchange& exchange);
+api::Answer post_stack_backup(api::Context& context, const api::Request& request,
+                              api::Exchange& exchange);
 // Starts the scheduled backups that are this manager's to make. Runs until it is cancelled.
 asio::awaitable<void> follow_schedule(api::Context& context);
 

@@ -10,6 +10,8 @@
 //   GET    /restores   [RestoreMark]; POST adds one, and answers it with its ID
 //   POST   /capture    on any node: reads its volumes as of one moment (capture.cpp)
 //   GET    /room       on any node: {"Bytes"} that are free for staging copies
+//
+// POST /skep/v1/stacks/NAME/backup saves one stack's data, and answers like /jobs.
 // SPDX-License-Identifier: Apache-2.0
 #include "features/backup/feature.hpp"
 
@@ -98,6 +100,8 @@ const api::Routes kRoutes = {
      Fresh::preferred},
     {"POST", "/skep/v1/backups/jobs", &post_job, Role::admin, Fresh::preferred,
      kJobRequestBytesMax},
+    {"POST", "/skep/v1/stacks/{name}/backup", &post_stack_backup, api::kStackDeploy,
+     Fresh::required},
     {"GET", "/skep/v1/backups/plan", &get_plan, Role::admin, Fresh::required},
     {"POST", "/skep/v1/backups/merge", &post_merge, Role::admin, Fresh::required, kMergeBytesMax},
     {"GET", "/skep/v1/backups/restores", &api::list_route<select_marks>, Role::admin,

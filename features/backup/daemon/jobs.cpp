@@ -6,6 +6,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <boost/asio/posix/stream_descriptor.hpp>
 
+#include "core/requests/stack_requests.hpp"
+#include "core/rules/scopes.hpp"
+#include "daemon/api/remote/node_client.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
@@ -260,6 +263,43 @@ JobAnswer carry_out(Context& context, JobRequest request, Exchange& client) {
   co_return report;
 }
 
+// A stack's backup takes its turn like any other, but doesn't count as the cluster's.
+JobAnswer save_stack(Context& context, std::string stack, Exchange* client) {
+  const JobRequest request{Action::run};
+  SKEP_CO_TRY_ASSIGN(Job job, job_for(context, request));
+  job.stack = stack;
+  SKEP_CO_TRY_ASSIGN(model::Backups state, stored_backups(context));
+  if (context.shared.feature_locks.is_held(kTurn) || state.running_on)
+    co_return fail(ErrorKind::busy, "another backup is running; try again when it has ended");
+  const async::NameLocks::Guard turn = co_await context.shared.feature_locks.hold(kTurn);
+  state.running_on = context.control.membership().node;
+  SKEP_CO_TRY(co_await store_backups(context, state));
+  const Result<JobReport> made = co_await attend_job(context, job, client, state.revision);
+  for (int tried = 0; tried < kOutcomeTriesMax && owns_run(context, state.revision); ++tried) {
+    if (tried > 0) co_await async::sleep_for(kRetryDelay);
+    SKEP_CO_TRY_ASSIGN(model::Backups ended, stored_backups(context));
+    ended.running_on = {};
+    ended.progress.clear();
+    if (co_await store_backups(context, ended)) break;
+  }
+  const std::string failure = made ? made->failure : made.error().message;
+  if (failure.empty()) co_return JobReport{.run = model::BackupRun{.backup = made->run->backup}};
+  base::log_warning("backup", "the backup of stack " + stack + " has failed: " + failure);
+  co_return fail(ErrorKind::unavailable,
+                 client ? failure : "an administrator finds why in the manager's log");
+}
+
+// Ends the stream of a job with its report.
+api::Answer send_report(Context& context, Exchange& exchange, Result<JobReport> done) {
+  context.control.cluster_changes().notify();  // a scheduled backup may be waiting for its turn
+  if (done && !done->failure.empty()) done = fail(ErrorKind::unavailable, done->failure);
+  const std::string last = done ? api::framed(/*is_stderr=*/false, encode_text(*done))
+                                : api::error_frame(done.error().message);
+  co_await exchange.write(last);
+  SKEP_CO_TRY(done);
+  co_return api::Response::sent();
+}
+
 // Does what the schedule asks of this node now. Returns how long the next call can wait, unless the
 // cluster changes.
 asio::awaitable<model::Nanoseconds> look_at_schedule(Context& context) {
@@ -290,14 +330,28 @@ api::Answer post_job(Context& context, const api::Request& request, Exchange& ex
   SKEP_CO_TRY_ASSIGN(const JobRequest asked, decode_text<JobRequest>(request.body));
   api::audit(request, "starts the backup job " + encode(asked.action).get<std::string>());
   if (!co_await exchange.begin_stream(200, api::kMultiplexed)) co_return api::Response::sent();
-  Result<JobReport> done = co_await carry_out(context, asked, exchange);
-  context.control.cluster_changes().notify();  // a scheduled backup may be waiting for its turn
-  if (done && !done->failure.empty()) done = fail(ErrorKind::unavailable, done->failure);
-  const std::string last = done ? api::framed(/*is_stderr=*/false, encode_text(*done))
-                                : api::error_frame(done.error().message);
-  co_await exchange.write(last);
-  SKEP_CO_TRY(done);
-  co_return api::Response::sent();
+  const Result<JobReport> done = co_await carry_out(context, asked, exchange);
+  co_return co_await send_report(context, exchange, done);
+}
+
+api::Answer post_stack_backup(Context& context, const api::Request& request, Exchange& exchange) {
+  const std::string stack = request.parameter("name");
+  SKEP_CO_TRY(requests::check_stack_name(stack));
+  SKEP_CO_TRY(model::may_use_stack(request.principal, stack));
+  SKEP_CO_TRY_ASSIGN(const store::View* store, api::need_store(context));
+  if (requests::read_stack(*store, stack).services.empty())
+    co_return fail(ErrorKind::not_found, "stack " + stack + " not found; see `skep stack ls`");
+  Context whole = context;
+  whole.scope = nullptr;
+  SKEP_CO_TRY_ASSIGN(const model::Backups state, stored_backups(whole));
+  if (state.folder_node && state.folder_node != context.control.membership().node)
+    co_return co_await api::relay_to_node(whole, request, state.folder_node,
+                                          "/skep/v1/stacks/" + stack + "/backup", exchange, {});
+  if (!co_await exchange.begin_stream(200, api::kMultiplexed)) co_return api::Response::sent();
+  // The job's lines name the repository, and the volumes of other stacks that share a moment.
+  Exchange* const client = request.principal.role == api::Role::admin ? &exchange : nullptr;
+  const Result<JobReport> done = co_await save_stack(whole, stack, client);
+  co_return co_await send_report(context, exchange, done);
 }
 
 asio::awaitable<void> follow_schedule(Context& context) {

@@ -90,7 +90,7 @@ Result<std::vector<Listed>> chosen_for_removal(const Work& work, const Catalog& 
     if (std::ranges::count(going, one.id, &Listed::id) == 0) going.push_back(one);
   }
   const auto is_good = [&](const Listed& one) {
-    return one.complete && one.cluster == work.job.cluster;
+    return one.complete && one.is_of(work.job.cluster);
   };
   const auto lost = std::ranges::count_if(going, is_good);
   if (lost == 0 || lost < std::ranges::count_if(catalog.backups, is_good) || work.job.request.force)
@@ -115,7 +115,7 @@ Result<JobReport> delete_and_prune(const Work& work, Catalog catalog,
                 [&](const Listed& one) { return std::ranges::count(going, one.id, &Listed::id); });
   JobReport report{.last_complete = model::WallTime()};
   for (const Listed& one : catalog.backups) {
-    if (one.complete && one.cluster == work.job.cluster) report.last_complete = one.time;
+    if (one.complete && one.is_of(work.job.cluster)) report.last_complete = one.time;
   }
   SKEP_TRY_ASSIGN(const Manifest newest, newest_manifest(work, catalog));
   report.copies = copies_in(newest);
@@ -166,7 +166,7 @@ Result<Catalog> read_catalog(const Restic& restic) {
     const std::string first = one.contains("original") ? cli::text_at(one, "/original") : id;
     Listed& backup = catalog.backups.emplace_back(
         Listed{first.substr(0, kBackupIdLength), id, cluster, time, has("complete"), has("pinned"),
-               number("volumes="), number("bytes="), tag_values(one, "uses=")});
+               number("volumes="), number("bytes="), tag_values(one, "uses="), value("stack=")});
     backup.runs.insert(backup.runs.begin(), value("run="));
   }
   sort_backups(catalog.backups, cli::now());
@@ -190,7 +190,7 @@ Result<Manifest> read_manifest(const Restic& restic, const Listed& backup) {
 
 Result<Manifest> newest_manifest(const Work& work, const Catalog& catalog) {
   for (auto one = catalog.backups.rbegin(); one != catalog.backups.rend(); ++one) {
-    if (one->cluster != work.job.cluster) continue;
+    if (!one->is_of(work.job.cluster)) continue;
     Result<Manifest> manifest = read_manifest(work.restic, *one);
     if (manifest) return manifest;
     // Another error may pass, and an older manifest would then drop newer copies.
@@ -221,7 +221,9 @@ Result<std::pair<Listed, Restic::Saved>> write_backup(const Work& work, const st
                 .time = manifest.time,
                 .complete = manifest.is_complete(),
                 .volumes = manifest.entries.size(),
-                .runs = {run}};
+                .runs = {run},
+                .stack = work.job.stack};
+  if (!backup.stack.empty()) words.push_back("--tag=stack=" + backup.stack);
   for (const Entry& one : manifest.entries) {
     backup.bytes += one.copy.bytes;
     if (std::ranges::count(backup.runs, one.copy.run) > 0) continue;

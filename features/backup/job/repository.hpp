@@ -5,7 +5,7 @@
 //   tag skep-volume   one file, /NAME.tar
 //   tag skep-backup   /backup.json (the Manifest), /cluster.snapshot and /images/IMAGE/BLOB. More
 //                     tags: complete or partial, volumes=COUNT, bytes=COUNT, uses=RUN for each older
-//                     run that it needs, and perhaps pinned
+//                     run that it needs, and perhaps pinned and stack=NAME
 //   tag skep-damaged  no data: a check has found damage. New backups may share the damaged blocks
 //
 // A run writes its skep-backup last. A volume's snapshot counts only if a manifest lists it. All

@@ -38,8 +38,12 @@ const std::string kMarksPath = kBackupsPath + "/restores";
 // The backups that the user may mean, the newest first.
 Result<std::vector<Listed>> candidates(const Job& job, const Catalog& catalog) {
   const JobRequest& request = job.request;
-  if (!request.backups.empty())
-    return catalog.find(request.backups[0]).map([](const Listed& one) { return std::vector{one}; });
+  if (!request.backups.empty()) {
+    SKEP_TRY_ASSIGN(const Listed one, catalog.find(request.backups[0]));
+    if (one.stack.empty() || !request.wish.is_whole()) return std::vector{one};
+    return fail(ErrorKind::invalid, "backup " + one.id + " has only the data of stack " +
+                                        one.stack + "; restore it with --stack " + one.stack);
+  }
   if (!catalog.is_whole)
     return fail(ErrorKind::unavailable,
                 "a snapshot can't be read, and may be the newest backup; try again, or choose one "
@@ -47,6 +51,7 @@ Result<std::vector<Listed>> candidates(const Job& job, const Catalog& catalog) {
   std::map<std::string, std::vector<Listed>> by_cluster;
   for (const Listed& one : catalog.backups) {
     if (request.at && one.time > request.at) continue;
+    if (!one.stack.empty() && (one.stack != request.wish.stack || !one.complete)) continue;
     by_cluster[one.cluster].insert(by_cluster[one.cluster].begin(), one);
   }
   if (by_cluster.size() == 1) return by_cluster.begin()->second;

@@ -128,7 +128,9 @@ class BackupRun {
   explicit BackupRun(const Work& work) : work_(work) {}
 
   Result<JobReport> make() {
-    SKEP_TRY_ASSIGN(standalone_notes_, record_standalone_volumes(work_.daemon));
+    if (work_.job.stack.empty()) {
+      SKEP_TRY_ASSIGN(standalone_notes_, record_standalone_volumes(work_.daemon));
+    }
     SKEP_TRY(fetch_plan());
     for (const Moment& moment : plan_.moments) {
       for (const Step& step : moment.steps) names_.insert(step.item.name);
@@ -149,6 +151,7 @@ class BackupRun {
     const std::string path = kBackupsPath + (is_first ? "/plan?first=1" : "/plan");
     SKEP_TRY_ASSIGN(plan_, work_.daemon.get(path).and_then(&decode<SavePlan>));
     fetched_at_ = Clock::now();
+    if (!work_.job.stack.empty()) keep_stack(plan_, work_.job.stack);
     for (Moment& moment : plan_.moments) {
       std::erase_if(moment.steps, [&](const Step& step) {
         return !is_first && !names_.contains(step.item.name);
@@ -590,9 +593,10 @@ class BackupRun {
     Result<Catalog> catalog = catalog_.get();
     if (!catalog) catalog = insist([&] { return read_catalog(work_.restic); }, [] { return true; });
     SKEP_TRY(catalog);
-    SKEP_TRY_ASSIGN(const Manifest previous, needs_previous(plan_, outcomes_)
-                                                 ? newest_manifest(work_, *catalog)
-                                                 : Result<Manifest>(Manifest()));
+    SKEP_TRY_ASSIGN(const Manifest previous,
+                    work_.job.stack.empty() && needs_previous(plan_, outcomes_)
+                        ? newest_manifest(work_, *catalog)
+                        : Result<Manifest>(Manifest()));
     Manifest manifest = make_manifest(plan_, outcomes_, previous);
     manifest.cluster = work_.job.cluster;
     manifest.time = cli::now();

@@ -39,7 +39,8 @@ struct Failure {
   std::string why;
 };
 
-inline constexpr uint64_t kManifestVersion = 3;       // before 3, items have no ids
+// From 3, items have ids. From 4, a backup may be one stack's.
+inline constexpr uint64_t kManifestVersion = 4;
 inline constexpr uint64_t kFirstManifestVersion = 1;  // is read, but no longer written
 
 struct Manifest {

@@ -206,7 +206,8 @@ void RestoreObjects::add_images() {
   const std::vector<model::StoredImage>& present = restore_.view.cluster()->images;
   for (model::StoredImage image : restore_.saved.cluster()->images) {
     if (model::is_system_name(model::familiar_image_name(image.name))) continue;
-    image.replaced |= requests::find_stored_image(present, image.name, image.owner) != nullptr;
+    image.replaced |=
+        requests::find_stored_image(present, image.name, image.owner, image.built_for) != nullptr;
     image.pushed_at = restore_.now;  // or a later one would drop it as an old upload
     image.extends.clear();
     const bool is_used = used_.contains(image.digest);

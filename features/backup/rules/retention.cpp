@@ -3,6 +3,7 @@
 #include "features/backup/rules/retention.hpp"
 
 #include <algorithm>
+#include <map>
 #include <set>
 
 #include "core/base/text.hpp"
@@ -10,6 +11,8 @@
 
 namespace skep::backup {
 namespace {
+
+constexpr char kKeptOfAStack[] = "last=3";
 
 constexpr std::chrono::hours kClockSkewMax{3};  // between the managers that write and read a backup
 
@@ -70,8 +73,13 @@ std::vector<Listed> expired(std::vector<Listed> backups, const std::string& clus
     return one.cluster != cluster || one.pinned || one.time > now;
   });
   std::vector<Listed> complete, partial;
-  for (const Listed& one : backups) (one.complete ? complete : partial).push_back(one);
+  std::map<std::string, std::vector<Listed>> by_stack;
+  for (const Listed& one : backups) {
+    if (!one.stack.empty() && !one.complete) continue;  // its deploy wasn't made
+    (!one.stack.empty() ? by_stack[one.stack] : one.complete ? complete : partial).push_back(one);
+  }
   std::set<std::string> kept = kept_by(keep, complete);
+  for (const auto& own : by_stack) kept.merge(kept_by(kKeptOfAStack, own.second));
   // Partial backups are thinned among themselves, and go once all kept complete ones are newer.
   model::WallTime oldest;
   for (const Listed& one : complete) {

@@ -24,6 +24,10 @@ struct Listed {
   uint64_t volumes = 0;
   uint64_t bytes = 0;
   std::vector<std::string> runs{};  // whose volumes it has: its own run, and then older ones
+  std::string stack{};              // it has only this stack's data, from before a deploy
+
+  // Whether it is a backup of that whole cluster.
+  bool is_of(const std::string& whole) const { return cluster == whole && stack.empty(); }
 };
 
 // Checks a retention such as "daily=7,weekly=4". Errors: invalid.

@@ -345,4 +345,14 @@ std::string unfinished_restore_advice(const std::string& options) {
          ", or accept a mix of old and restored data with `skep backup restore --abandon`";
 }
 
+void keep_stack(SavePlan& plan, const std::string& stack) {
+  const auto is_its_own = [&](const Step& step) {
+    return std::ranges::count(step.item.mounts, stack, &model::ServiceMount::stack) > 0;
+  };
+  std::erase_if(plan.moments, [&](const Moment& moment) {
+    return std::ranges::none_of(moment.steps, is_its_own);
+  });
+  plan.uncovered.clear();
+}
+
 }  // namespace skep::backup

@@ -319,7 +319,6 @@ skep https rotate
 constinit const CliFeature kCli = {
     .add_commands = &add_https_commands,
     .examples = kExamples,
-    .ports_label = kHttpsLabel,
     .after_deploy = &print_urls,
 };
 

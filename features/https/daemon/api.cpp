@@ -8,6 +8,7 @@
 #include "core/rules/image_reference.hpp"
 #include "daemon/api/handler/json_text.hpp"
 #include "features/https/daemon/site_keys.hpp"
+#include "features/https/daemon/traffic.hpp"
 #include "features/https/rules/certificates.hpp"
 #include "features/https/rules/dns_orders.hpp"
 #include "features/https/rules/names.hpp"
@@ -191,6 +192,7 @@ Answer change_https(Context& context, const Request& request, Exchange&) {
 
 const api::Routes kApiRoutes = {
     {"GET", "/skep/v1/https", &show_https, api::kStackRead, Fresh::preferred},
+    {"GET", "/skep/v1/https/traffic", &read_traffic, Role::admin},
     {"POST", "/skep/v1/https/settings", &set_up_https, Role::admin, Fresh::required},
     {"POST", "/skep/v1/https/rotate", &change_https<https_rotate>, Role::admin},
     {"POST", "/skep/v1/https/certificates", &change_https<https_import>, Role::admin},

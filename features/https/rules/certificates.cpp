@@ -6,6 +6,7 @@
 
 #include "core/base/printable.hpp"
 #include "core/base/text.hpp"
+#include "core/requests/deploys.hpp"
 #include "core/rules/allowed_clients.hpp"
 #include "core/rules/constraint.hpp"
 #include "core/rules/image_reference.hpp"
@@ -138,9 +139,11 @@ Status rotate_keys(store::Draft& draft, model::HttpsKeys keys) {
   return {};
 }
 
-Status note_failing(store::Draft& draft, const std::vector<std::string>& services) {
+Status note_failing(store::Draft& draft, const model::HttpsChange& change, model::WallTime now) {
   model::Cluster cluster = *draft.cluster();
-  cluster.failing_sites = services;
+  cluster.failing_sites = change.services;
+  cluster.failing_services = change.failing;
+  requests::count_requests(draft, change.counts, now);
   draft.put(std::move(cluster));
   return {};
 }
@@ -318,7 +321,7 @@ Status apply_change(store::Draft& draft, const model::HttpsChange& change, model
     case model::HttpsChange::Kind::fail_dns:
       return fail_dns_order(draft, change.name, change.problem);
     case model::HttpsChange::Kind::note_failing:
-      return note_failing(draft, change.services);
+      return note_failing(draft, change, now);
   }
   return fail(ErrorKind::unimplemented, "the leader doesn't know this request about HTTPS");
 }

@@ -11,7 +11,8 @@
 #include "core/rules/allowed_clients.hpp"
 #include "core/rules/features.hpp"
 #include "core/rules/scopes.hpp"
-#include "core/status/status.hpp"
+#include "core/status/services.hpp"
+#include "core/store/releases.hpp"
 #include "features/https/rules/names.hpp"
 #include "features/https/rules/proxy.hpp"
 #include "features/https/rules/requests.hpp"
@@ -104,6 +105,23 @@ void add_site_needs(const store::View& view, const model::ServiceSpec& spec,
   }
 }
 
+void assess_visitors(const store::View& view, std::vector<status::Problem>& problems) {
+  for (const model::FailingService& one : view.cluster()->failing_services) {
+    const store::Row<model::Service> service = view.service_by_name(one.service);
+    if (!service) continue;
+    status::Problem problem{
+        .level = status::Level::critical,
+        .subject = {"service", service->id.str(), service->name},
+        .what = fmt::format("{} fails {} % of requests", one.service, one.percent),
+        .why = "see `skep service logs " + one.service + "`",
+        .topic = status::kTasksTopic,
+        .command = "skep service logs " + one.service};
+    if (const auto revision = store::suspect_revision(view, *service, one.since))
+      status::blame_revision(*revision, problem);
+    problems.push_back(std::move(problem));
+  }
+}
+
 // Lists the names whose certificates end first. Empty if no service has a name.
 std::string assess_names(const store::View& view, model::WallTime now,
                          std::vector<status::Problem>& problems) {
@@ -129,6 +147,7 @@ std::string assess_names(const store::View& view, model::WallTime now,
                         .why = one.problem,
                         .topic = one.is_failing && !expired ? status::kTasksTopic : ""});
   }
+  if (view.cluster()) assess_visitors(view, problems);
   for (const SideDoor& door : side_doors(view)) {
     problems.push_back({.level = status::Level::warning,
                         .subject = {"service", door.service->id.str(), door.service->name},

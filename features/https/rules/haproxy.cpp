@@ -113,9 +113,11 @@ constexpr std::string_view kRequests =
   acl plain_host req.fhdr(host) -m reg '^[-._a-zA-Z0-9]+(:[0-9]{1,5})?$'
   acl plain_target url -m reg '^(/|https?://[^/?#]+(/|$)|\*$)'
   http-request deny deny_status 400 unless plain_host plain_target
-  acl is_report path {failing_path}
+  acl is_report path {report_path}
   http-request set-log-level silent if is_report
-  http-request use-service lua.report_failing if is_report
+  http-request use-service lua.report_traffic if is_report
+  http-after-response set-var(txn.failed_client) src,ipmask(32,64) if { status ge 500 }
+  http-after-response lua.note_failure if { status ge 500 }
 
   http-request set-var(txn.name) var(txn.host)
   acl is_named var(txn.name),map_str(/run/secrets/names.map) -m found
@@ -228,6 +230,10 @@ constexpr std::string_view kAskPassword =
 )cfg";
 constexpr std::chrono::milliseconds kHashTimeShare{3000};
 constexpr int64_t kHashesMin = 30;  // so that one client's ten can't keep all others out
+
+constexpr std::string_view kMaintenancePage =
+    R"cfg(  http-request return status 503 content-type 'text/html; charset=utf-8' string '<!doctype html><meta name="viewport" content="width=device-width"><title>Down for maintenance</title><body style="font-family:sans-serif;text-align:center;margin-top:20vh"><h1>Down for maintenance</h1><p>Please try again in a few minutes.</p>' hdr retry-after 60 hdr cache-control no-store
+)cfg";
 
 // A program may read a path more loosely than the proxy does. Both ways must lead to the same location.
 // Most paths have only one reading, and need no script.
@@ -373,6 +379,7 @@ std::string backend_lines(const Site& site, const std::string& name, bool is_str
   text += "  http-request allow if { fe_name -m str newest }\n";
   if (is_strict) text += filled(kCheckPath, {{"backend", name}});
   text += access_lines(site, input);
+  if (site.is_stopped) text += kMaintenancePage;
   if (!rules.stripped.empty()) {
     text +=
         fmt::format("  http-request replace-path '^.{{{}}}/*(.*)' '/\\1'\n", rules.stripped.size());
@@ -404,7 +411,7 @@ std::string frontend_lines(const ProxyInput& input, const model::Cluster& cluste
   text += input.fallback.empty() ? ports(kTlsPort, kRelayedTlsPort, kTlsOptions)
                                  : fmt::format("  bind abns@tls accept-proxy {}\n", kTlsOptions);
   text +=
-      check_peers + filled(kRequests, {{"failing_path", failing_path(cluster.https_keys)},
+      check_peers + filled(kRequests, {{"report_path", report_path(cluster.https_keys)},
                                        {"thumbprint", cluster.https_keys.thumbprint},
                                        {"has_clear_fallback", condition(input.fallback.size() > 1)},
                                        {"forwarded_for", condition(!settings.proxy_protocol)},
@@ -421,9 +428,8 @@ std::string frontend_lines(const ProxyInput& input, const model::Cluster& cluste
 
 }  // namespace
 
-// It has only a part of the key, because another program may be listening on port 80.
-std::string failing_path(const model::HttpsKeys& keys) {
-  return "/.well-known/skep-failing/" + keys.relay_key.substr(0, 10);
+std::string report_path(const model::HttpsKeys& keys) {
+  return "/.well-known/skep-traffic/" + keys.relay_key.substr(0, 10);
 }
 
 std::map<std::string, std::string> haproxy_files(const ProxyInput& input,

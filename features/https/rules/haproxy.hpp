@@ -25,10 +25,8 @@ inline constexpr uint16_t kTlsPort = 8443;
 inline constexpr uint16_t kRelayedClearPort = 8081;
 inline constexpr uint16_t kRelayedTlsPort = 8444;
 
-// The path on port 80 that lists the services whose last requests have all failed. Only who has `keys`
-// knows it. Each service's name is on a line that begins with kFailingMark.
-std::string failing_path(const model::HttpsKeys& keys);
-inline constexpr std::string_view kFailingMark = "failing: ";
+// The path at which a proxy reports its counters (visitors.hpp). Only who has `keys` knows it.
+std::string report_path(const model::HttpsKeys& keys);
 
 // An address and a port to which the proxy sends requests.
 struct Server {
@@ -44,6 +42,7 @@ struct Site {
   std::vector<Server> servers{};  // its virtual IP, or its tasks; none: requests get the status 503
   Server login{};                 // the virtual IP of Location::login
   std::string certificate{};      // the name of a file in /run/secrets; empty: there is none yet
+  bool is_stopped = false;        // it has no tasks on purpose
 };
 
 // All that the configuration depends on.

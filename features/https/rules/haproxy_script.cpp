@@ -1,5 +1,5 @@
 // What HAProxy's configuration can't express, in Lua. The script is the same for all clusters.
-// An ordinary request runs none of it, even with a password.
+// An ordinary request that succeeds runs none of it, even with a password.
 // SPDX-License-Identifier: Apache-2.0
 #include "features/https/rules/haproxy.hpp"
 
@@ -8,6 +8,8 @@ namespace skep::https {
 const std::string_view kHaproxyScript = R"lua(local NAMES = "/run/secrets/names.map"
 local OLD_WORKERS_MAX, BUSY_OLD_WORKERS_MAX = 16, 40
 local FAILURES_MIN, FAILURE_MEMORY_S = 3, 600
+local CLIENTS_MAX, CLIENT_MEMORY_S = 3, 15
+local STARTED_AT = os.time()
 
 local function read_file(path)
   local file <close> = io.open(path)
@@ -172,13 +174,26 @@ core.register_action("add_login_cookies", {"http-res"}, function(txn)
   for cookie in txn:get_var("txn.cookies"):gmatch("[^\n]+") do txn.http:res_add_header("set-cookie", cookie) end
 end)
 
----- The services whose last requests have all failed, for the leader
+---- What the sites have answered, for the leader
 
-local histories = {}  -- by backend
+local histories, failed_clients = {}, {}  -- by backend
+
+-- Keeps the last few clients, with the time of their last failure.
+core.register_action("note_failure", {"http-after-res"}, function(txn)
+  local name, client = txn.sf:be_name(), txn:get_var("txn.failed_client")
+  if not name or not client then return end
+  local clients = failed_clients[name] or {}
+  failed_clients[name] = clients
+  for index, known in ipairs(clients) do
+    if known.client == client then table.remove(clients, index) end
+  end
+  table.insert(clients, 1, {client = client, time = core.now().sec})
+  clients[CLIENTS_MAX + 1] = nil
+end)
 
 -- Compares the counters with those of the last call.
-local function keeps_failing(name, backend)
-  local stats, answers = backend:get_stats(), 0
+local function keeps_failing(name, backend, stats)
+  local answers = 0
   local failures = (stats.econ or 0) + (stats.eresp or 0) + (login_failures[name] or 0)
   if failures == 0 then return false end
   for server_name, server in pairs(backend.servers) do
@@ -192,12 +207,22 @@ local function keeps_failing(name, backend)
   return failures - (history.forgiven or 0) >= FAILURES_MIN and core.now().sec - history.failed_at < FAILURE_MEMORY_S
 end
 
-core.register_service("report_failing", "http", function(applet)
-  local text = ""
+-- A line that names this process, and one for each backend: "site SERVICE REQUESTS FAILURES REFUSES CLIENT...".
+core.register_service("report_traffic", "http", function(applet)
+  local lines = {"process " .. core.get_info().Pid .. " " .. STARTED_AT}
   for name, backend in pairs(core.backends) do
     local service = name:match("^(.+):")
-    if service and keeps_failing(name, backend) then text = text .. "failing: " .. service .. "\n" end
+    local stats, requests = service and backend:get_stats() or {}, 0
+    for class = 1, 5 do requests = requests + (stats["hrsp_" .. class .. "xx"] or 0) end
+    if requests > 0 or (stats.econ or 0) > 0 then
+      local words = {"site", service, requests, stats.hrsp_5xx or 0, tostring(keeps_failing(name, backend, stats))}
+      for _, one in ipairs(failed_clients[name] or {}) do
+        if core.now().sec - one.time <= CLIENT_MEMORY_S then words[#words + 1] = one.client end
+      end
+      lines[#lines + 1] = table.concat(words, " ")
+    end
   end
+  local text = table.concat(lines, "\n") .. "\n"
   applet:set_status(200)
   applet:add_header("content-length", #text)
   applet:start_response()

@@ -205,6 +205,7 @@ ProxyInput gather_sites(const store::View& view, model::TaskSpec& proxy, TaskLis
     const model::NetworkAddress virtual_ip = reach(service);
     Site& site = input.sites.emplace_back(Site{at, view.spec_of(service)->settings.drain_time});
     site.servers = task_lists.tasks_of(view, at, virtual_ip.network);
+    site.is_stopped = is_stopped(*view.spec_of(service));
     if (lacks_healthy_task(view, service)) site.servers = {kClosedServer};
     if (site.servers.empty() && virtual_ip.address.address)
       site.servers = {{virtual_ip.address.address, at.route.port}};

@@ -57,4 +57,10 @@ store::Row<model::Secret> secret_for(const store::View& view, const std::string&
 Status check_routes(const store::View& view, const model::ServiceSpec& spec,
                     const std::set<std::string>& changing);
 
+// Whether the service is stopped or scaled to 0. Its visitors then get a page that says so.
+inline bool is_stopped(const model::ServiceSpec& spec) {
+  const auto* mode = std::get_if<model::Replicated>(&spec.mode);
+  return mode ? mode->replicas == 0 : spec.settings.is_stopped;
+}
+
 }  // namespace skep::https

@@ -45,7 +45,9 @@ Json as_json(const api::Context& context, const Message& message) {
     body["Notices"].push_back(
         {{"Number", notice.number},
          {"Key", incident.key},
-         {"Level", incident.is_critical ? "critical" : "warning"},
+         {"Level", notice.is_news         ? "ok"
+                   : incident.is_critical ? "critical"
+                                          : "warning"},
          {"What", incident.what},
          {"Command", incident.command},
          {"Since", model::time_text(incident.since)},

@@ -45,7 +45,7 @@ Answer list_receivers(Context& context, const Request&, Exchange&) {
   co_return Response::json(api::json_text(json));
 }
 
-Status add_as_asked(model::Notifications& state, const std::string& body) {
+Result<std::string> add_as_asked(model::Notifications& state, const std::string& body) {
   const nlohmann::json json = parse_json(body);
   model::Receiver receiver;
   std::string format;
@@ -68,8 +68,7 @@ Status add_as_asked(model::Notifications& state, const std::string& body) {
 Answer create_receiver(Context& context, const Request& request, Exchange&) {
   nlohmann::json json;
   const auto add = [&](model::Notifications& state) -> Status {
-    SKEP_TRY(add_as_asked(state, request.body));
-    json["Name"] = state.receivers.back().name;
+    SKEP_TRY_ASSIGN(json["Name"], add_as_asked(state, request.body));
     return {};
   };
   SKEP_CO_TRY(co_await change_state(context, add));

@@ -21,6 +21,7 @@ std::string clock_text(model::WallTime time) {
 
 std::string line_for(const model::Notice& notice) {
   const model::Incident& incident = notice.incident;
+  if (notice.is_news) return fmt::format("NEWS: {}. Run `{}`.\n", incident.what, incident.command);
   if (notice.ended_at)
     return fmt::format("RESOLVED: {}. It lasted from {} to {}.\n", incident.what,
                        clock_text(incident.since), clock_text(notice.ended_at));
@@ -50,10 +51,12 @@ Message message_for(const model::Notifications& state, const model::Receiver& re
     news.push_back(notice);
   }
   std::ranges::stable_sort(news, {}, [](const model::Notice& one) {
-    return std::pair(static_cast<bool>(one.ended_at), !one.incident.is_critical);
+    return std::tuple(one.is_news, static_cast<bool>(one.ended_at), !one.incident.is_critical);
   });
   const model::Notice& worst = news.front();
-  message.level = worst.ended_at ? "ok" : worst.incident.is_critical ? "critical" : "warning";
+  message.level = worst.ended_at || worst.is_news ? "ok"
+                  : worst.incident.is_critical    ? "critical"
+                                                  : "warning";
   message.title = (worst.ended_at ? "Resolved: " : "") + worst.incident.what +
                   (news.size() > 1 ? fmt::format(" (and {} more)", news.size() - 1) : "");
   uint64_t untold = message.notices.front().number - receiver.delivered - 1;

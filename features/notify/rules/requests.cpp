@@ -66,14 +66,19 @@ std::string host_of(const model::Receiver& receiver) {
   return authority.substr(authority.rfind('@') + 1);
 }
 
-Status add_receiver(model::Notifications& state, model::Receiver receiver) {
+Result<std::string> add_receiver(model::Notifications& state, model::Receiver receiver) {
   const std::string format(kFormatNames[static_cast<size_t>(receiver.format)]);
+  if (receiver.from.empty() && receiver.format == Format::mail && !receiver.to.empty())
+    receiver.from = receiver.to.front();
+  for (const model::Receiver& other : state.receivers) {
+    if ((receiver.name.empty() || other.name == receiver.name) && other.format == receiver.format &&
+        other.url == receiver.url && other.from == receiver.from && other.to == receiver.to)
+      return other.name;
+  }
   for (int number = 1; receiver.name.empty(); ++number) {
     const std::string name = number == 1 ? format : format + std::to_string(number);
     if (!find_receiver(state, name)) receiver.name = name;
   }
-  if (receiver.from.empty() && receiver.format == Format::mail && !receiver.to.empty())
-    receiver.from = receiver.to.front();
   SKEP_TRY(validate_receiver(receiver));
   for (const model::Receiver& other : state.receivers) {
     if (other.name == receiver.name || (other.url == receiver.url && other.to == receiver.to))
@@ -87,8 +92,7 @@ Status add_receiver(model::Notifications& state, model::Receiver receiver) {
                 "a cluster can have 16 receivers; remove one with `skep notify rm`");
   receiver.delivered = state.last_number;
   receiver.failure.clear();
-  state.receivers.push_back(std::move(receiver));
-  return {};
+  return state.receivers.emplace_back(std::move(receiver)).name;
 }
 
 Status remove_receiver(model::Notifications& state, const std::string& name) {

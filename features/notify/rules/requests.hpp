@@ -16,8 +16,8 @@ inline constexpr std::array<std::string_view, 5> kFormatNames = {"json", "ntfy",
 std::string host_of(const model::Receiver& receiver);
 
 // Adds `receiver`, which will get the notices from now on. If it has no name, it gets its format's.
-// Errors: invalid, conflict, exhausted. None quotes the URL.
-Status add_receiver(model::Notifications& state, model::Receiver receiver);
+// The same one again changes nothing. Returns its name. Errors: invalid, conflict, exhausted. None quotes the URL.
+Result<std::string> add_receiver(model::Notifications& state, model::Receiver receiver);
 // Errors: not_found.
 Status remove_receiver(model::Notifications& state, const std::string& name);
 // The receiver of this name. Points into `state`. Errors: not_found.

@@ -129,7 +129,8 @@ constexpr model::FeatureLabel kLabels[] = {
      .needs = model::Role::deploy,
      .validate = &validate,
      .guards_data = [](const std::string&) { return true; },
-     .needs_snapshots = true},
+     .needs_snapshots = true,
+     .may_be_off = true},
 };
 
 }  // namespace

@@ -56,7 +56,8 @@ Result<model::Nanoseconds> period_of(const model::Labels& service_labels) {
   const auto period = model::parse_duration(model::label_value(service_labels, kStandbyLabel));
   if (period && *period >= std::chrono::seconds(5) && *period <= std::chrono::hours(24))
     return period;
-  return fail(ErrorKind::invalid, "label skep.standby: expected a time from 5s to 24h, such as 1m");
+  return fail(ErrorKind::invalid,
+              "label skep.standby: expected a time from 5s to 24h, such as 1m, or off");
 }
 
 const Standby& Set::latest() const {

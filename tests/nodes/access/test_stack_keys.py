@@ -16,7 +16,7 @@ from subprocess import STDOUT
 
 import pytest
 
-from harness import BIN, BUSYBOX, FROM_OUTSIDE, HTTPD, SKEP, Matching, background, container_id, eventually, node1, node2, run
+from harness import BIN, BUSYBOX, FROM_OUTSIDE, HTTPD, SKEP, Matching, background, container_id, eventually, node1, node2, node3, run
 from traffic import OUTSIDE, inside
 
 pytestmark = pytest.mark.cluster(2)
@@ -40,7 +40,7 @@ GET:/skep/v1/placement-groups POST:/skep/v1/services/{id}/promote POST:/skep/v1/
 POST:/skep/v1/services/{id}/run POST:/skep/v1/stacks/{name}/deploy POST:/skep/v1/stacks/{name}/rollback
 POST:/skep/v1/stacks/{name}/stop POST:/skep/v1/stacks/{name}/start GET:/skep/v1/stacks/{name}/history
 DELETE:/skep/v1/stacks/{name}/volumes POST:/skep/v1/compose GET:/skep/v1/volume-records GET:/skep/v1/https
-POST:/skep/v1/services/{id}/one-off GET:/skep/v1/standbys
+POST:/skep/v1/services/{id}/one-off GET:/skep/v1/standbys GET:/skep/v1/progress POST:/skep/v1/stacks/{name}/backup
 """.split()
 CLOSED = """
 GET:/skep/v1/proof POST:/swarm/init POST:/swarm/join POST:/swarm/leave GET:/swarm POST:/swarm/update GET:/swarm/unlockkey
@@ -71,6 +71,7 @@ POST:/skep/v1/backups/jobs GET:/skep/v1/backups/plan POST:/skep/v1/backups/merge
 POST:/skep/v1/backups/restores POST:/skep/v1/backups/capture GET:/skep/v1/backups/room GET:/skep/v1/notifications PUT:/skep/v1/notifications
 POST:/skep/v1/notifications POST:/skep/v1/notifications/{name}/test DELETE:/skep/v1/notifications/{name}
 POST:/skep/v1/standbys/{id}/move POST:/skep/v1/standbys/{id}/promote POST:/skep/v1/standby-node/{action}
+GET:/skep/v1/https/traffic POST:/skep/v1/image-check GET:/skep/v1/net/reach
 GET:/containers/{id}/attach/ws GET:/containers/{id}/changes GET:/containers/{id}/export POST:/containers/{id}/checkpoints
 GET:/containers/{id}/checkpoints POST:/build POST:/build/cancel POST:/commit POST:/session POST:/grpc GET:/images/search
 GET:/images/{name...}/history GET:/plugins/privileges POST:/plugins/{name...} DELETE:/plugins/{name...}
@@ -463,3 +464,11 @@ def test_a_reader_of_some_stacks_changes_nothing(vault):
     assert "shop" in ci("service logs shop_app", user="ann") and ci("status", user="ann") == Matching("^OK")
     ci("exec shop_app true", user="ann", fails="needs the role deploy")
     node1.skep("user revoke ann --stack shop", fails="last stack|at least one")
+
+
+@pytest.mark.endurance
+def test_a_key_gets_no_false_warning_from_three_managers(new_cluster):
+    new_cluster(3)[1].promote(node2, node3)
+    WORK.mkdir()
+    add_user("ci", "--role deploy --stack shop")
+    assert ci("stack ls --format {{.Name}}") == ""

@@ -2,7 +2,9 @@
 
 SPDX-License-Identifier: Apache-2.0
 """
+import json
 import os
+import re
 import shutil
 import subprocess
 
@@ -27,6 +29,22 @@ def back_up_texts(file, *texts):
     for text in texts:
         file.write_text(text)
         yield back_up()
+
+
+@pytest.mark.daily
+def test_a_deploy_saves_its_stacks_data_first_and_a_rollback_says_how_to_restore_it(repository):
+    def deploy(text, flags="", then="exec sleep 1d", **options):
+        db = {"image": BUSYBOX, "command": f"sh -c 'test -e /data/file || echo old >/data/file; {text}; {then}'", "stop_signal": "KILL",
+              "volumes": ["data:/data"], "deploy": {"update_config": {"monitor": "500ms"}}}
+        return node1.skep(f"stack deploy {flags} -c - shop", input=json.dumps({"services": {"db": db}, "volumes": {"data": {}}}), **options)
+
+    labelled_volume("other", node2)
+    deploy("true")
+    output = deploy("echo migrated >/data/file", "--backup", then="exit 3", fails="rolled back to revision 1")
+    assert (list(repository.saved()), listed("State")) == (["shop_data"], ["complete, only shop"])
+    assert node1.exec("shop_db.1", "cat /data/file") == "migrated"
+    node1.skep(re.search("run `skep (backup restore .*)`", output)[1])
+    assert node1.exec("shop_db.1", "cat /data/file") == "old"
 
 
 def test_a_pinned_backup_of_a_bound_folder_fills_a_staging_copy_and_is_removed(repository, tmp_path):

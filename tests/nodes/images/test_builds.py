@@ -147,6 +147,21 @@ def test_a_build_that_was_rolled_back_returns_only_if_it_is_built_again(relay):
 
 
 @with_builders
+def test_a_built_image_belongs_to_its_stack_and_is_built_once(relay):
+    def services(word):
+        return "{a: {build: ., image: shop-app, environment: {A: %s}}, b: {build: ., image: shop-worker}}" % word
+
+    project = Project(relay, "shop", services(1), "buildah")
+    assert project.deploy("--builder=buildah").count("with buildah") == 1
+    (project.folder / "text").write_text("a branch")
+    project.deploy("--builder=buildah", "staging")
+    (project.folder / "compose.yaml").write_text(f"services: {services(2)}")
+    node1.skep("stack deploy -c", project.folder / "compose.yaml")
+    assert [in_task(name, "/busybox cat /text") for name in ("shop_a", "shop_b", "staging_a")] == ["one", "one", "a branch"]
+    node1.skep("stack rm shop staging")
+
+
+@with_builders
 def test_nothing_is_stored_if_a_build_fails(relay):
     project = Project(relay, "failing", "{a: {build: .}, b: {build: {target: nope}}}", "buildah")
     project.deploy("--builder=buildah", fails="can't build failing-b")

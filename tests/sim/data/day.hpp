@@ -10,15 +10,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include <cstdint>
-#include <map>
-#include <optional>
-#include <string>
+#include "tests/sim/seeds.hpp"
 
 namespace skep::sim {
-
-// How often each thing has happened, by its name in the summary.
-using Counts = std::map<std::string, uint64_t>;
 
 // Returns the first rule that was broken.
 std::optional<std::string> run_day(uint64_t seed, bool traces, Counts& counts);

@@ -2,8 +2,8 @@
 
 Port 5001 is open, 5002 wants the password "right" (Basic), and 5003 wants a token for it, over TLS with FOLDER/ca.crt.
 An image is an index of a variant that this machine can't run, ours, and an attestation. It has a user, a volume and
-a health check, and a stop signal if its build is "one". While FOLDER/silent exists no request is answered. Each request
-adds a line to FOLDER/requests. The repository "redirected" is a redirect to port 5003, and "slow" answers after 2 s.
+a health check, and a stop signal if its build is "one". While FOLDER/silent exists no request is answered, and while
+FOLDER/limited exists each GET of a manifest is refused, as by Docker Hub at its limit. Each request adds a line to FOLDER/requests. The repository "redirected" is a redirect to port 5003, and "slow" answers after 2 s.
 The repository "pushed" takes uploads, and a blob only if it has its digest.
 SPDX-License-Identifier: Apache-2.0
 """
@@ -88,6 +88,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         path, port, given = self.path.split("?")[0], self.server.server_address[1], self.headers["Authorization"]
         if path == "/token":
             return self.answer(200, b'{"token": "pass"}') if given == LOGIN else self.answer(401)
+        if (folder / "limited").exists() and self.command == "GET" and "/manifests/" in path:
+            return self.answer(429, b'{"errors": [{"code": "TOOMANYREQUESTS", "message": "You have reached your pull rate limit."}]}')
         if path.startswith("/v2/redirected/"):
             return self.answer(307, Location=f"https://{address}:5003/v2/app/manifests/latest")
         if port == 5002 and given != LOGIN:

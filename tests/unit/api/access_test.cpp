@@ -21,7 +21,7 @@ constexpr char kOpenToRead[] = R"(
   GET:/networks GET:/networks/{id} GET:/volumes GET:/volumes/{name...} GET:/configs GET:/configs/{id}
   GET:/skep/v1/watch GET:/skep/v1/status GET:/skep/v1/status/node GET:/skep/v1/stacks/{name}/history
   GET:/skep/v1/placement-groups GET:/skep/v1/volume-records GET:/skep/v1/backups
-  GET:/skep/v1/backups/volumes GET:/skep/v1/drivers GET:/skep/v1/standbys
+  GET:/skep/v1/backups/volumes GET:/skep/v1/drivers GET:/skep/v1/standbys GET:/skep/v1/progress
   GET:/skep/v1/volume-nodes POST:/skep/v1/ui/links POST:/skep/v1/ui/logout POST:/skep/v1/ui/tickets
   POST:/skep/v1/ui/connections
   GET:/secrets GET:/secrets/{id} GET:/plugins GET:/plugins/{name...}/json GET:/skep/v1/plugins
@@ -46,7 +46,7 @@ constexpr char kOpenToDeploy[] = R"(
   POST:/skep/v1/stacks/{name}/deploy POST:/skep/v1/stacks/{name}/rollback POST:/skep/v1/compose
   POST:/skep/v1/services/{id}/promote POST:/skep/v1/services/{id}/rebalance
   POST:/skep/v1/services/{id}/run POST:/skep/v1/services/{id}/one-off POST:/skep/v1/volumes/{name}/conflicts
-  POST:/skep/v1/stacks/{name}/stop POST:/skep/v1/stacks/{name}/start
+  POST:/skep/v1/stacks/{name}/stop POST:/skep/v1/stacks/{name}/start POST:/skep/v1/stacks/{name}/backup POST:/skep/v1/image-check
   POST:/skep/v1/net/audit POST:/skep/v1/net/check POST:/skep/v1/net/trace
   POST:/skep/v1/images/{name...} GET:/skep/v1/blobs POST:/skep/v1/blobs/{digest}
   POST:/skep/v1/volume-leases POST:/skep/v1/volume-leases/{id}/keep GET:/skep/v1/volume-leases/{id}

@@ -270,6 +270,8 @@ class FakeNetworks final : public agent::Networks {
 
   std::vector<Local> local_networks() const override { return world_.networks; }
   std::vector<model::Network> cluster_networks() const override { return world_.cluster_networks; }
+  bool leads_to(model::NetworkId, model::TaskId) const override { return true; }
+  bool publishes(model::Port) const override { return true; }
   std::vector<Driver> drivers() const override {
     return {{"bridge", false}, {"macvlan", false}, {"mesh", true}};
   }

@@ -1,6 +1,6 @@
 # The command line's pure parts: values, tables, templates, histories, progress, argument reading.
 skep_suite(cli_tests client_test.cpp framed_stream_test.cpp grammar_test.cpp mount_option_test.cpp
-  playground_test.cpp progress_test.cpp registry_login_test.cpp rollout_test.cpp
+  playground_test.cpp progress_test.cpp registry_login_test.cpp
   service_pretty_test.cpp service_options_test.cpp swarm_lock_test.cpp endpoint_options_test.cpp
   folders_test.cpp format_test.cpp import_plan_test.cpp values_test.cpp
   LINK skep_cli_import skep_playground skep_cli_commands skep_cli_grammar skep_cli_text

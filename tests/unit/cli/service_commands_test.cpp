@@ -39,7 +39,8 @@ TEST_CASE("a detached update sends the whole spec with its version, and waits fo
   std::string spec = kSpec;
   spec.replace(spec.find("\"Replicas\":1"), 12, "\"Replicas\":2");
   CHECK(updates(daemon) ==
-        "POST /services/svc/update?version=7&registryAuthFrom=spec " + spec + "\n");
+        "POST /services/svc/update?version=7&registryAuthFrom=spec&rollback-on-failure=1 " + spec +
+            "\n");
   CHECK(daemon.asked().size() == 2);
 }
 

@@ -198,13 +198,13 @@ TEST_CASE("an update of resources, placement and log driver changes only the giv
 
 TEST_CASE("setting the first update option fills in docker's defaults for the others") {
   check("", {{"--update-parallelism 2 --update-delay 1m30s", "/UpdateConfig",
-              R"({"Parallelism":2,"FailureAction":"pause","Monitor":5000000000,)"
-              R"("MaxFailureRatio":0,"Order":"stop-first","Delay":90000000000})"},
+              R"({"Parallelism":2,"Monitor":5000000000,)"
+              R"("MaxFailureRatio":0,"Delay":90000000000})"},
              {"--rollback-order start-first --rollback-monitor 7s --rollback-failure-action "
               "continue --rollback-max-failure-ratio 0.5",
               "/RollbackConfig",
-              R"({"Parallelism":1,"FailureAction":"continue","Monitor":7000000000,)"
-              R"("MaxFailureRatio":0.5,"Order":"start-first"})"},
+              R"({"Parallelism":1,"Monitor":7000000000,)"
+              R"("MaxFailureRatio":0.5,"FailureAction":"continue","Order":"start-first"})"},
              {"--replicas 0", "/Mode/Replicated/Replicas", "0"}});
 }
 

@@ -25,6 +25,22 @@ inline model::InstalledPlugin installed_plugin() {
           true};
 }
 
+inline model::HttpsSettings https_settings() {
+  return {"https://ca.test",
+          "roots",
+          "a@b.test",
+          true,
+          {"lan"},
+          "proxy:1",
+          {"node.role==worker"},
+          {"192.0.2.0/24"},
+          true,
+          "ovh",
+          {"b.test"},
+          {"ns.test"},
+          "lego:1"};
+}
+
 inline model::Cluster cluster() {
   model::Cluster c;
   c.id = {{1, 2}};
@@ -44,6 +60,7 @@ inline model::Cluster cluster() {
   c.spec.network_key_generation = 2;
   c.spec.hold_feature_level = true;
   c.spec.metrics_port = 9323;
+  c.spec.checks_images = false;
   c.ca_certificate_pem = "cert";
   c.ca_key_pem = "key";
   c.worker_token = "SWMTKN-1-w";
@@ -59,23 +76,13 @@ inline model::Cluster cluster() {
   c.users = {user()};
   c.user_root_pem = "users' root";
   c.user_root_key_pem = "users' key";
-  c.https = {"https://ca.test",
-             "roots",
-             "a@b.test",
-             true,
-             {"lan"},
-             "proxy:1",
-             {"node.role==worker"},
-             {"192.0.2.0/24"},
-             true,
-             "ovh",
-             {"b.test"},
-             {"ns.test"},
-             "lego:1"};
+  c.https = https_settings();
   c.https_keys = {"account key", "thumbprint", "sites' root", "sites' key",
                   "DNS key",     {"old"},      "relay"};
   c.https_credentials = {"A=b", "id", "key"};
   c.failing_sites = {"web"};
+  c.failing_services = {{"web", 38, {1}}};
+  c.image_check = {{1}, {2}, {"app:1@sha256:a"}};
   c.backups = {3,        "/backups",           "{}",     {{1, 2}}, "@daily",
                "last=2", {{4}, {5}, {6}, {7}}, {{3, 4}}, "1MB",    {8}};
   c.backups.runs = {{{1}, {2}, "4f2a91c0", true, 3, "full"}};
@@ -85,10 +92,12 @@ inline model::Cluster cluster() {
   const model::PlatformManifest manifest{"amd64", "sha256:b", "manifest", 3};
   c.images = {{"docker.io/library/app:1", "sha256:a", "index", 1, 2, {manifest}, {97}, true, "c"}};
   c.images[0].owner = "shop";
+  c.images[0].built_for = "shop";
   const model::Incident incident{"node/1/down", true, "node1 is down", "skep status", {5}};
   const model::Receiver receiver{
       "mail", model::Receiver::Format::mail, "smtp://a", "a@b", {"c@d"}, 1, "no"};
-  c.notifications = {2, {receiver}, model::Nanoseconds(3), {incident}, {{4, incident, {6}}}, 4};
+  c.notifications = {2, {receiver}, model::Nanoseconds(3), {incident}, {{4, incident, {6}, true}},
+                     4};
   c.plugins = {installed_plugin()};
   c.unlock_key = "SWMKEY-1-k";
   c.feature_level = model::kNewestFeatureLevel;
@@ -265,7 +274,8 @@ inline model::Service service() {
                               5,
                               1,
                               "paused",
-                              "node2"};
+                              "node2",
+                              true};
   const model::DependencyWait wait{{"db", model::Dependency::Condition::healthy},
                                    model::DependencyWait::Reason::failed};
   const model::JobStatus job{4,    {5}, true,     model::ScheduleState{{6}, {7}, {8}, {9}},
@@ -312,6 +322,9 @@ inline model::Task task() {
   t.observes_volumes = true;
   t.expected_shares = {"/srv/media"};
   t.status.has_image_files = true;
+  t.status.listening_ports = {80};
+  t.former_ports = {81};
+  t.served_ports = {82};
   t.status.unwritten_folders = {"web_conf"};
   t.status.reloaded_version = 2;
   t.status.conditions.set(

@@ -36,7 +36,7 @@ async function translate({ name, input, variables, prune }: Draft): Promise<Stac
     route: "deploy",
     body: { ...Deploy, Prune: prune },
     notes: Notes,
-    command: shell("skep", "stack", "deploy", "--detach", "-c", input.file, ...options, Name),
+    command: shell("skep", "stack", "deploy", "-c", input.file, ...options, Name),
   };
 }
 

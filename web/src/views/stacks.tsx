@@ -18,7 +18,7 @@ import { Problems } from "../parts/problems";
 import { Rollouts } from "../parts/rollout";
 import { ServiceTable } from "./services";
 
-type Revision = { Revision: number; CreatedAt: string; User: string; Reason: string; Changed: string[] };
+type Revision = { Revision: number; CreatedAt: string; User: string; Reason: string; Changed: string[]; Outcome: string; Why: string; Kept: string[]; Requests: number; Failures: number };
 
 const servicesOf = (stack: string) => [...cluster.services.values()].filter((service) => service.Stack === stack);
 
@@ -105,6 +105,12 @@ function History({ name, version }: { name: string; version: string }) {
               When: ({ CreatedAt }) => <time title={CreatedAt}>{ago(CreatedAt)}</time>,
               Who: ({ User }) => printable(User),
               Changed: ({ Changed }) => Changed.join(", "),
+              Outcome: ({ Outcome, Why, Kept }) => (
+                <>
+                  {Outcome} <small>{printable(Why)}{Kept.length > 0 && `; ${Kept.join(" and ")} kept the new image`}</small>
+                </>
+              ),
+              Requests: ({ Requests, Failures }) => (Requests > 0 ? `${Requests}, ${Failures} failed` : ""),
               Actions: ({ Revision }) => (
                 <button class={refusal("deploy") && "muted"} onClick={() => setRequest(rollback(name, `${Revision}`))}>
                   Roll back to {Revision}

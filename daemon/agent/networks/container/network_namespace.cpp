@@ -131,12 +131,11 @@ boost::asio::awaitable<Result<InterfaceAddress>> NetworkNamespaces::address(std:
   co_return *found;
 }
 
-boost::asio::awaitable<Result<std::set<model::Port>>> NetworkNamespaces::listening(
-    std::string name, std::set<model::Port> ports) {
-  auto found = std::make_shared<std::set<model::Port>>();
-  std::function<Status()> work = [file = path(name), ports = std::move(ports), found] {
+boost::asio::awaitable<Result<Listeners>> NetworkNamespaces::listening(std::string name) {
+  auto found = std::make_shared<Listeners>();
+  std::function<Status()> work = [file = path(name), found] {
     return run_inside(file, [&]() -> Status {
-      SKEP_TRY_ASSIGN(*found, listening_ports(ports));
+      SKEP_TRY_ASSIGN(*found, tcp_listeners());
       return {};
     });
   };

@@ -19,6 +19,7 @@
 
 #include "core/base/result.hpp"
 #include "core/model/objects.hpp"
+#include "daemon/agent/networks/kernel_tables.hpp"
 #include "daemon/base/async/blocking_work.hpp"
 
 namespace skep::agent {
@@ -42,9 +43,8 @@ class NetworkNamespaces {
   // The IPv4 address of an interface in the namespace. Errors: not_found if the namespace, the
   // interface or the address is missing; denied without CAP_SYS_ADMIN; internal.
   boost::asio::awaitable<Result<InterfaceAddress>> address(std::string name, std::string interface);
-  // The subset of `ports` that have a listener in the namespace. Errors: as address().
-  boost::asio::awaitable<Result<std::set<model::Port>>> listening(std::string name,
-                                                                  std::set<model::Port> ports);
+  // The TCP ports that have a listener in the namespace. Errors: as address().
+  boost::asio::awaitable<Result<Listeners>> listening(std::string name);
   // Whether a closed TCP socket in the namespace still has data to deliver. Errors: as address().
   boost::asio::awaitable<Result<bool>> is_sending(std::string name);
   // Writes `values` to their paths below /proc/sys/net, inside the namespace. Errors: invalid if

@@ -98,10 +98,9 @@ class Sandboxes {
   std::string namespace_path(SandboxId id) const { return namespaces_.path(id.str()); }
   // Whether this node can provide containers with skep's DNS resolver at 127.0.0.11.
   bool has_resolver() const { return cluster_.plane().configured(); }
-  // The `ports` that have a listener in the sandbox. Errors: those of NetworkNamespaces.
-  asio::awaitable<Result<std::set<model::Port>>> listening(SandboxId id,
-                                                           std::set<model::Port> ports) {
-    return namespaces_.listening(id.str(), std::move(ports));
+  // The TCP ports that have a listener in the sandbox. Errors: those of NetworkNamespaces.
+  asio::awaitable<Result<Listeners>> listening(SandboxId id) {
+    return namespaces_.listening(id.str());
   }
   // Whether a TCP socket in the sandbox still has data to send to a peer that is responding. The
   // kernel keeps sending such data after the container's process has exited. Errors: internal.

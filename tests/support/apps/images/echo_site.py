@@ -15,7 +15,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
 
     def answer(self, text):
-        self.wfile.write(f"HTTP/1.1 200 OK\r\nContent-Length: {len(text)}\r\n\r\n{text}".encode())
+        self.wfile.write(f"HTTP/1.1 {os.environ.get('STATUS', 200)} OK\r\nContent-Length: {len(text)}\r\n\r\n{text}".encode())
 
     def do_GET(self):
         if self.headers["Upgrade"]:

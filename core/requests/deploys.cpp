@@ -1,0 +1,159 @@
+// Compares a stack's revisions, to see which services a deploy has changed, and which specs have run well.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/requests/deploys.hpp"
+
+#include <algorithm>
+
+#include "core/rules/networks.hpp"
+#include "core/rules/serving.hpp"
+#include "core/store/releases.hpp"
+#include "core/update/match.hpp"
+#include "core/update/rollback.hpp"
+
+namespace skep::requests {
+namespace {
+
+using model::ServiceSpec;
+using Outcome = model::Deploy::Outcome;
+
+// A request runs on the leader's event loop, so it reads only this many slots of each service.
+constexpr size_t kSlotsReadMax = 64;
+
+// The spec of `service` in the stack's revision at `index`, if it has run well with that; else null.
+const ServiceSpec* good_spec(const Stack& stack, size_t index, const std::string& service) {
+  const model::StackRevision& revision = *stack.revisions[index];
+  const ServiceSpec* spec = revision.spec_of(service);
+  if (!spec || spec->settings.is_stopped) return nullptr;
+  const bool was_undone =
+      index + 1 < stack.revisions.size() && stack.revisions[index + 1]->rollback_to != 0;
+  const bool is_good = revision.deploy.outcome == Outcome::unjudged
+                           ? !was_undone
+                           : revision.deploy.outcome == Outcome::good &&
+                                 revision.deploy.watch_of(service) != nullptr;
+  return is_good ? spec : nullptr;
+}
+
+bool is_proven(const Stack& stack, const ServiceSpec& spec) {
+  for (size_t index = 0; index < stack.revisions.size(); ++index) {
+    const ServiceSpec* good = good_spec(stack, index, spec.name);
+    const auto* mode = good ? std::get_if<model::Replicated>(&good->mode) : nullptr;
+    if (good && !(mode && mode->replicas == 0) && !update::replaces_tasks(good->task, spec.task) &&
+        model::ingress_ports_of(*good) == model::ingress_ports_of(spec) &&
+        model::required_ports(good->labels) == model::required_ports(spec.labels))
+      return true;
+  }
+  return false;
+}
+
+}  // namespace
+
+std::set<std::string> services_up(const store::View& view, const Stack& stack) {
+  constexpr model::WallTime kNever{INT64_MAX / 2};
+  std::set<std::string> up;
+  for (const auto& [name, service] : stack.services) {
+    const auto standing =
+        update::standing_of(view, *service, {.is_proven = true}, {kNever}, {}, kSlotsReadMax);
+    if (standing ? standing->state == update::Standing::State::up
+                 : model::has_reached_spec(*service))
+      up.insert(name);
+  }
+  return up;
+}
+
+model::Deploy begin_deploy(const store::View& view, const Stack& before, const Stack& after,
+                           const std::set<std::string>& up, const model::StackChange& change) {
+  const model::Deploy last =
+      before.revisions.empty() ? model::Deploy() : before.revisions.back()->deploy;
+  const bool takes_over = last.outcome == Outcome::running && change.rollback_to == 0;
+  const bool is_retry = after.newest() == before.newest();
+  model::Deploy deploy{
+      .outcome = Outcome::running,
+      .base = change.rollback_to != 0  ? change.rollback_to
+              : takes_over || is_retry ? last.base
+                                       : before.newest(),
+      .goes_back = change.goes_back,
+      .timeout = change.timeout.count() > 0 ? change.timeout : model::kDeployTimeoutDefault,
+      .backup = change.backup};
+  for (const auto& [name, service] : after.services) {
+    const auto old = before.services.find(name);
+    const bool is_new = old == before.services.end() || old->second->id != service->id;
+    const bool has_new_spec = is_new || old->second->spec_version != service->spec_version;
+    const model::Watch* open = takes_over || is_retry ? last.watch_of(name) : nullptr;
+    if (open && !open->is_changed) open = nullptr;
+    const bool is_updating = service->rollout && service->rollout->is_active();
+    if (!has_new_spec && !open && !up.contains(name) && (!is_updating || change.rollback_to != 0))
+      continue;
+    const store::Row<ServiceSpec> spec = view.spec_of(*service);
+    model::Watch watch{name, has_new_spec || open};
+    watch.restarts = is_new || (open && open->restarts) || is_updating ||
+                     (service->job && service->job->iteration == service->spec_version);
+    watch.is_proven = !watch.is_changed || change.rollback_to != 0 || is_proven(before, *spec);
+    watch.was_broken = open ? open->was_broken : watch.is_changed && !is_new && !up.contains(name);
+    deploy.watched.push_back(std::move(watch));
+  }
+  return deploy;
+}
+
+update::Terms terms_of(const model::StackRevision& revision, model::WallTime now) {
+  const model::Deploy& deploy = revision.deploy;
+  return {deploy.begun_at ? deploy.begun_at : now, revision.rollback_to != 0,
+          std::ranges::any_of(deploy.watched, &model::Watch::restarts)};
+}
+
+Result<model::StackChange> plan_undo(const store::View& view, const std::string& name,
+                                     const std::string& consenting,
+                                     std::vector<std::string>& kept) {
+  const Stack stack = read_stack(view, name);
+  const model::StackRevision& failed = *stack.revisions.back();
+  const auto base =
+      std::ranges::find(stack.revisions, failed.deploy.base, &model::StackRevision::number);
+  if (base == stack.revisions.end())
+    return fail(ErrorKind::not_found, "the revision before it is no longer in the history");
+  model::StackRevision target = **base;
+  for (ServiceSpec& spec : target.services) {
+    const model::Watch* watch = failed.deploy.watch_of(spec.name);
+    const auto present = stack.services.find(spec.name);
+    if (present == stack.services.end()) continue;
+    if (!watch || !watch->is_changed) {
+      spec = *view.spec_of(*present->second);  // somebody may have scaled it meanwhile
+      continue;
+    }
+    for (size_t end = base - stack.revisions.begin() + 1; watch->was_broken && end > 0; --end) {
+      const ServiceSpec* good = good_spec(stack, end - 1, spec.name);
+      if (!good) continue;
+      spec = *good;
+      if (stack.revisions[end - 1]->number < target.number) {
+        target.number = stack.revisions[end - 1]->number;
+        target.message = stack.revisions[end - 1]->message;
+      }
+      break;
+    }
+    if (spec.name != consenting && update::may_have_converted(view, *present->second, spec))
+      kept.push_back(spec.name);
+  }
+  model::StackChange change = plan_return(view, stack, target);
+  // Left out, these aren't even tried again.
+  std::erase_if(change.services, [&](const ServiceSpec& spec) {
+    const auto present = stack.services.find(spec.name);
+    return std::ranges::count(kept, spec.name) > 0 ||
+           (present != stack.services.end() && spec == *view.spec_of(*present->second));
+  });
+  change.user = failed.user;
+  change.timeout = std::max(failed.deploy.timeout, model::kDeployTimeoutDefault);
+  return change;
+}
+
+void count_requests(store::Draft& draft, const std::vector<model::RequestCount>& counts,
+                    model::WallTime now) {
+  for (const model::RequestCount& count : counts) {
+    const store::Row<model::Service> service = draft.service_by_name(count.service);
+    const auto recent = service ? store::recent_revision(draft, *service, now) : nullptr;
+    if (!recent) continue;
+    model::StackRevision revision = *recent;
+    revision.deploy.requests += count.requests;
+    revision.deploy.failures += count.failures;
+    draft.put(std::move(revision));
+  }
+}
+
+}  // namespace skep::requests

@@ -1,0 +1,41 @@
+// What a deploy must show to be good, and where it goes back to if it doesn't.
+//
+// The way back is what ran when the deploy began. A deploy that supersedes a running one takes over
+// its way back, and what it had yet to show. A service that was already broken, and that the deploy
+// has changed, goes further back, to the last spec with which it ran well. Simply taking the last good
+// revision would undo months of a stack whose deploys all left one service behind.
+//
+// core/planner/deploys.cpp gives the verdict. Pure; any thread.
+//
+// The rules: docs/reference/deploys.md
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <set>
+
+#include "core/requests/stack_requests.hpp"
+#include "core/update/standing.hpp"
+
+namespace skep::requests {
+
+// The stack's services that are up. A very large one counts as up if its last update has succeeded.
+std::set<std::string> services_up(const store::View& view, const Stack& stack);
+
+// The Deploy of the newest revision of `after`, to which `change` has led. `before` has the services before the
+// change, of which those in `up` were up, and the revisions that describe them.
+model::Deploy begin_deploy(const store::View& view, const Stack& before, const Stack& after,
+                           const std::set<std::string>& up, const model::StackChange& change);
+
+// What the deploy asks of its services. `now` stands in until the planner has seen it.
+update::Terms terms_of(const model::StackRevision& revision, model::WallTime now);
+
+// The rollback of the stack's newest revision, which has failed. The services that may have converted their
+// data keep their specs, and are added to `kept`, except for `consenting`. Errors: those of plan_rollback().
+Result<model::StackChange> plan_undo(const store::View& view, const std::string& stack,
+                                     const std::string& consenting, std::vector<std::string>& kept);
+
+// Adds requests to the totals of their stacks' newest revisions, if those are recent.
+void count_requests(store::Draft& draft, const std::vector<model::RequestCount>& counts,
+                    model::WallTime now);
+
+}  // namespace skep::requests

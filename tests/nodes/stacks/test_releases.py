@@ -1,0 +1,185 @@
+"""The leader sees a deploy through, and a bad one undoes itself. Exit code 0 means that the new version serves.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+import json
+from subprocess import STDOUT
+
+import pytest
+
+from harness import BUSYBOX, HTTPD, SKEP, Matching, background, containing, eventually, node1, node2, node3
+from projects import project  # noqa: F401
+from traffic import get
+
+QUICK = {"update_config": {"monitor": "500ms"}, "restart_policy": {"delay": "100ms"}}
+CRASH = "sh -c 'echo last words; exit 3'"
+
+
+def serving(word, port=80, pause_s=0):
+    """A command that answers /who with `word`."""
+    return f"sh -c 'sleep {pause_s}; mkdir -p /www; echo {word} >/www/who; exec httpd -f -h /www -p {port}'"
+
+
+def outcomes(stack):
+    return [one["Outcome"] for one in node1.get(f"/skep/v1/stacks/{stack.name}/history")]
+
+
+def command_of(stack, service="web"):
+    return " ".join(node1.get(f"/services/{stack.name}_{service}")["Spec"]["TaskTemplate"]["ContainerSpec"]["Args"])
+
+
+def abandon_deploy(stack, word):
+    """Kills the client as soon as the service's command has `word`."""
+    stack.write("compose.yaml", json.dumps({"services": stack.services}))
+    with background(SKEP, "-H", node1.host, "stack", "deploy", "-c", stack.folder / "compose.yaml", stack.name):
+        eventually(lambda: command_of(stack), containing(word), every_s=0.01)
+
+
+def test_a_bad_deploy_is_rolled_back_without_its_client(project):
+    project.service("web", command=serving("one"), ports=["8101:80"], deploy=QUICK)
+    project.deploy()
+    project.services["web"]["command"] = "sh -c 'sleep 0.3; echo last words; exit 3'"
+    abandon_deploy(project, "exit")
+    eventually(lambda: command_of(project), containing("one"), within_s=20)
+    eventually(lambda: outcomes(project), ["good", "rolled back", "good"])
+    assert get(node1.address, 8101) == "one"
+    assert node1.skep("stack history", project.name, stderr=STDOUT) == Matching(r"^Revision 2: \w+_web has failed: .*\(3\)")
+    assert node1.skep("status", check=False) == Matching(f"revision 2 of stack {project.name} failed, and was rolled back")
+
+
+def test_a_rollback_goes_past_a_deploy_that_never_ended(project):
+    project.service("web", command=serving("one"), deploy=QUICK)
+    project.deploy()
+    project.services["web"] |= {"command": "sleep 999", "healthcheck": {"test": "false", "interval": "1s"}}
+    abandon_deploy(project, "999")
+    project.service("web", command=CRASH, deploy=QUICK)
+    assert project.deploy(fails="rolled back to revision 1") == Matching("^  last words")
+    assert "one" in command_of(project)
+    assert outcomes(project) == ["good", "superseded", "rolled back", "good"]
+
+
+def test_a_failed_update_goes_back_through_skep_and_pauses_through_docker(cluster):
+    def state():
+        return node1.get("/services/single")["UpdateStatus"]["State"]
+
+    node1.skep(f"service create --name single --update-monitor 500ms --rollback-monitor 0s --stop-signal KILL {BUSYBOX} sleep 600")
+    for flags in "", "--update-failure-action rollback":
+        node1.skep(f"service update {flags} --args false single", fails="rolled back", status=1)
+        assert node1.running("single")
+        eventually(state, "rollback_completed")
+    node1.skep("service update --update-failure-action pause --args false single", fails="paused", status=1)
+    node1.skep("service rm single")
+    node1.docker(f"service create -d --name single --stop-signal KILL {BUSYBOX} sleep 600")
+    eventually(lambda: node1.running("single"))
+    node1.docker("service update -d --args false single")
+    eventually(lambda: "UpdateStatus" in node1.get("/services/single") and state(), "paused")
+    node1.skep("service rm single")
+
+
+@pytest.mark.parametrize("command, cause", [pytest.param(serving("two", 81), "listens on port 81", marks=pytest.mark.endurance),
+                                            ("true", "exit code 0")])
+def test_a_port_that_answered_must_answer_again(project, command, cause):
+    project.service("web", command=serving("one"), ports=["8102:80"], deploy=QUICK)
+    project.deploy()
+    project.services["web"]["command"] = command
+    project.deploy(fails=f"{cause}.*rolled back to revision 1")
+    assert [get(node.address, 8102) for node in (node1, node2, node3)] == ["one"] * 3
+
+
+@pytest.mark.endurance
+def test_a_task_without_a_check_gets_requests_only_once_it_listens(project):
+    project.service("api", command=serving("one"), expose=[80], deploy=QUICK | {"replicas": 2})
+    project.service("client", command="sh -c 'until [ -e /go ]; do sleep 0.1; done; while sleep 0.1; do wget -qO- api/who || echo lost; done'")
+    project.deploy()
+    project.run("client", "touch /go")
+    project.services["api"]["command"] = serving("two", pause_s=4)
+    project.services["api"]["stop_signal"] = "TERM"
+    project.deploy()
+    answers = eventually(lambda: node1.skep("stack logs --raw", project.name, "client", stderr=STDOUT), Matching("^two$"))
+    assert set(answers.split()) == {"one", "two"}
+
+
+def test_a_rollback_leaves_a_converted_database_and_a_finished_job_alone(project):
+    def release(image, web):
+        project.service("db", "data:/data", image=image, command="sh -c 'echo >>/data/file; sleep 600'")
+        project.service("migrate", command=f"echo {image}", restart="no")
+        project.service("web", command=web, deploy=QUICK)
+
+    project.volumes = {"data": {}}
+    release(HTTPD, serving("one"))
+    project.deploy()
+    release("httpd:2.4.35", "sh -c 'sleep 0.4; exit 3'")
+    project.services["web"]["depends_on"] = ["db"]
+    output = project.deploy(fails="rolled back to revision 1")
+    assert "httpd:2.4.35" in node1.running(f"{project.name}_db")[0]["Spec"]["ContainerSpec"]["Image"]
+    assert node1.skep("stack logs --raw", project.name, "migrate").split().count(HTTPD) <= 1
+    assert f"{project.name}_db stays on its new image" in output
+
+
+def test_a_deploy_that_times_out_shows_the_check_and_the_programs_lines(project):
+    project.service("web", command="sh -c 'echo no database; sleep 600'", healthcheck={"test": "echo not yet; false", "interval": "200ms"})
+    output = project.deploy("--timeout 3s", fails="wasn't up in time.*not yet.*the new stack was removed")
+    assert output == Matching("^  no database")
+    project.service("web")
+    project.deploy()
+
+
+def test_health_is_probed_as_soon_as_the_program_listens(project):
+    project.service("web", command=serving("one", pause_s=0.5), healthcheck={"test": "wget -qO- 127.0.0.1/who", "interval": "1h"})
+    project.deploy("--timeout 20s")
+
+
+def test_an_export_has_digests_and_a_preview_turns_schedules_and_standbys_off(project):
+    project.volumes = {"data": {}}
+    project.service("db", "data:/data", labels={"skep.standby": "off"})
+    project.service("nightly", command="true", labels={"skep.schedule": "off"})
+    project.deploy()
+    assert node1.tasks(f"{project.name}_nightly") == []
+    exported = node1.skep("stack export", project.name)
+    assert f"{BUSYBOX}@sha256:" in exported
+    assert "Nothing to change" in node1.skep("stack deploy -c -", project.name, input=exported)
+
+
+def test_a_hostname_leads_to_the_service_after_an_update(project):
+    project.service("api", command=serving("one"), hostname="backend", expose=[80])
+    project.service("proxy")
+    project.deploy()
+    [address] = project.run("proxy", "nslookup -type=a backend | awk '/^Address/ {last = $2} END {print last}'")
+    project.services["api"]["command"] = serving("two")
+    project.deploy()
+    assert project.run("proxy", f"timeout 5 wget -qO- {address}/who") == ["two"]
+
+
+def test_a_new_port_answers_on_every_node_when_the_deploy_returns(project):
+    for port in range(8110, 8114):
+        project.service(f"web{port}", command=serving(port), ports=[f"{port}:80"], deploy={"update_config": {"monitor": "1ns"}})
+        project.deploy()
+        assert [get(node.address, port) for node in (node1, node2, node3)] == [str(port)] * 3
+
+
+@pytest.mark.endurance
+def test_a_late_crash_loop_names_its_revision_and_goes_back_with_the_label(project):
+    late = "sh -c 'sleep 2; exit 3'"
+    project.service("plain", deploy=QUICK)
+    project.deploy()
+    project.services["plain"]["command"] = late
+    project.deploy()
+    eventually(lambda: node1.skep("status", check=False), containing("since revision 2"))
+    project.service("plain", deploy=QUICK, labels={"skep.rollback-within": "10m"})
+    project.deploy()
+    project.services["plain"]["command"] = late
+    project.deploy()
+    eventually(lambda: outcomes(project)[2:], ["good", "rolled back", "good"])
+
+
+@pytest.mark.endurance
+def test_a_node_that_is_down_is_no_reason_to_go_back(project):
+    project.service("web", command=serving("one"), on=node3)
+    project.deploy()
+    node3.playground("crash")
+    eventually(lambda: node1.state_of(node3), "down")
+    project.services["web"]["command"] = serving("two")
+    project.deploy("--timeout 5s", fails="^\\w+ isn't up yet.*the deploy goes on")
+    node3.playground("start")
+    eventually(lambda: "running" not in outcomes(project))
+    assert outcomes(project) == ["good", "good"], node1.skep("stack history", project.name, stderr=STDOUT)
