@@ -274,7 +274,7 @@ class StackClient {
   Result<int> explain(const Watched& failed, const Awaited& first) {
     has_failed_ = text_at(failed.deploy, "/Outcome") == "failed";
     std::string text = failed.failure;
-    Strings kept;
+    Strings kept = array_at(failed.deploy, "/Kept").get<Strings>();
     // A service that one rollback has kept goes back in a second one, if it crashes.
     Watched last = failed;
     for (Awaited undo{name_, first.revision + 1, first.since}; last.is_undone; ++undo.revision) {
@@ -471,9 +471,7 @@ Result<Json> send_project(const DeployOptions& options, const compose::Project& 
   body["ResolveImage"] = options.resolve_image.value_or("always");
 
   for (const CliFeature* feature : cli_features()) {
-    if (!feature->save_stack || !options.backup || options.wait.dry_run ||
-        stack.services_before().empty())
-      continue;
+    if (!feature->save_stack || !options.backup || options.wait.dry_run) continue;
     SKEP_TRY_ASSIGN(body["Backup"], feature->save_stack(daemon, project.name));
     stack.tell("The data of " + project.name + " is in backup " + text_at(body, "/Backup") + ".");
   }

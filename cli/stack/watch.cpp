@@ -23,7 +23,7 @@ class Watcher {
     const Result<Json> progress =
         daemon_.get("/skep/v1/progress?stack=" + url_escape(awaited_.stack) +
                     "&revision=" + std::to_string(awaited_.revision) +
-                    "&since=" + url_escape(awaited_.since) + awaited_.options);
+                    "&after=" + url_escape(awaited_.since) + awaited_.options);
     if (progress) return read(*progress);
     if (progress.error().kind == ErrorKind::denied || now() > deadline_)
       return fail(progress.error());

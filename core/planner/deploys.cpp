@@ -15,6 +15,7 @@
 
 #include "core/planner/module.hpp"
 #include "core/rules/local_volumes.hpp"
+#include "core/rules/networks.hpp"
 #include "core/rules/serving.hpp"
 #include "core/store/releases.hpp"
 #include "core/update/match.hpp"
@@ -125,22 +126,27 @@ class Verdict {
     return found == all.end() ? nullptr : &*found;
   }
 
+  store::Row<model::StackRevision> base() const {
+    const auto all = draft_.tagged<model::StackRevision>(store::stack_tag(revision_.stack));
+    const auto found = std::ranges::find(all, deploy_.base, &model::StackRevision::number);
+    return found == all.end() ? nullptr : *found;
+  }
+
   // Why a late failure may not be this deploy's fault, or a rollback may do harm; else "".
   std::string doubt_about(const Seen& culprit) const {
     if (const auto node = draft_.first<model::Node>([](const model::Node& one) {
           return one.is_down() && !one.is_drained() && !one.has_left();
         }))
       return node->shown_name() + " is down";
-    const auto base = draft_.tagged<model::StackRevision>(store::stack_tag(revision_.stack));
-    const auto before = std::ranges::find(base, deploy_.base, &model::StackRevision::number);
+    const store::Row<model::StackRevision> before = base();
     for (const Seen& other : seen_) {
       const std::string& name = other.service->name;
       if (!other.watch->is_changed &&
           (other.standing.state != Standing::State::up || failing_site(name)))
         return name + " fails too, and wasn't changed";
-      const model::ServiceSpec* earlier = before == base.end() ? nullptr : (*before)->spec_of(name);
+      const model::ServiceSpec* earlier = before ? before->spec_of(name) : nullptr;
       if (&other != &culprit && earlier &&
-          update::may_have_converted(draft_, *other.service, *earlier))
+          update::converting_spec(draft_, *other.service, *earlier))
         return "the new image of " + name + " may have converted its data";
     }
     return "";
@@ -165,6 +171,19 @@ class Verdict {
     }
   }
 
+  // Whether the service is new, and publishes a port that was published before. Its tasks had no predecessors.
+  bool took_over_port(const Seen& one) const {
+    const store::Row<model::StackRevision> before = base();
+    if (!before || !one.watch->is_changed || one.service->previous_spec_version != 0) return false;
+    return std::ranges::any_of(before->services, [&](const model::ServiceSpec& former) {
+      return std::ranges::any_of(model::ingress_ports_of(former),
+                                 [&](const model::PortConfig& port) {
+                                   return std::ranges::count(one.service->ports, port.on_node(),
+                                                             &model::PortConfig::on_node) > 0;
+                                 });
+    });
+  }
+
   void weigh() {
     const Seen *late = nullptr, *blocked = nullptr;
     bool is_held_up = false;
@@ -172,6 +191,8 @@ class Verdict {
       const Standing& standing = one.standing;
       if (standing.state == Standing::State::failed)
         return blame(one, " has failed: " + standing.text);
+      if (standing.state == Standing::State::up && standing.is_deaf && took_over_port(one))
+        return blame(one, " has failed: it doesn't listen on the port that it has taken over");
       if (standing.state == Standing::State::up || (standing.is_held_up && !one.watch->is_changed))
         continue;
       look_at(standing.changes_at);
@@ -245,6 +266,13 @@ class Verdict {
           spec.update->failure_action != model::UpdateFailureAction::rollback)
         return stay("its failure_action says so");
     }
+    // A service can't get two specs in one transaction.
+    if (std::ranges::any_of(deploy_.watched, [&](const model::Watch& one) {
+          return draft_.service_by_name(one.service)->meta.version == 0;
+        })) {
+      look_at(now_ + std::chrono::milliseconds(1));
+      return draft_.put(revision_);
+    }
     std::vector<std::string> kept;
     const auto undo = requests::plan_undo(draft_, revision_.stack, consenting_, kept);
     if (!undo) return stay(undo.error().message);
@@ -255,6 +283,11 @@ class Verdict {
     deploy_.kept = std::move(kept);
     store::Draft scratch(static_cast<const store::View&>(draft_));
     deploy_.outcome = Outcome::rolled_back;
+    // Otherwise a change by hand would become a revision of its own, with the specs that have failed.
+    for (model::ServiceSpec& one : revision_.services) {
+      const store::Row<model::Service> service = draft_.service_by_name(one.name);
+      if (service && !model::is_automatic_rollback(*service)) one = *draft_.spec_of(*service);
+    }
     scratch.put(revision_);
     const Status done = requests::change_stack(scratch, *undo, ids_);
     if (!done) return stay("that is refused: " + done.error().message);

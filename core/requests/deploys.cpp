@@ -45,6 +45,37 @@ bool is_proven(const Stack& stack, const ServiceSpec& spec) {
   return false;
 }
 
+bool is_at_work(const store::View& view, const model::Service& service) {
+  bool is = false;
+  if (!service.job) return is;
+  view.each_task_of_service(service.id, [&](const store::Row<model::Task>& task) {
+    is |= task->wanted() && !task->ended() && task->status.state >= model::TaskState::starting;
+  });
+  return is;
+}
+
+// A new service may have converted the volume of one that the deploy has removed. It then stays in that one's place.
+void keep_heirs(const store::View& view, const Stack& stack, model::StackRevision& target,
+                std::vector<std::string>& kept) {
+  for (const auto& [name, service] : stack.services) {
+    if (target.spec_of(name) || !stack.revisions.back()->deploy.watch_of(name)) continue;
+    const ServiceSpec& own = *view.spec_of(*service);
+    const auto is_shared = [&](const model::Mount& mount) {
+      return !mount.read_only && !mount.source.empty() &&
+             std::ranges::count(own.task.container.mounts, mount.source, &model::Mount::source) > 0;
+    };
+    for (ServiceSpec& former : target.services) {
+      if (stack.services.contains(former.name) ||
+          std::ranges::none_of(former.task.container.mounts, is_shared) ||
+          !update::converting_spec(view, *service, former))
+        continue;
+      former = own;
+      kept.push_back(name);
+      break;
+    }
+  }
+}
+
 }  // namespace
 
 std::set<std::string> services_up(const store::View& view, const Stack& stack) {
@@ -58,6 +89,19 @@ std::set<std::string> services_up(const store::View& view, const Stack& stack) {
       up.insert(name);
   }
   return up;
+}
+
+std::vector<std::string> finished_among(const store::View& view,
+                                        const std::vector<std::string>& names) {
+  std::vector<std::string> finished;
+  for (const std::string& name : names) {
+    const store::Row<model::Service> service = view.service_by_name(name);
+    if (!service || service->job) continue;
+    const auto standing =
+        update::standing_of(view, *service, {.is_proven = true}, {}, {}, kSlotsReadMax);
+    if (standing && standing->has_finished) finished.push_back(name);
+  }
+  return finished;
 }
 
 model::Deploy begin_deploy(const store::View& view, const Stack& before, const Stack& after,
@@ -128,9 +172,23 @@ Result<model::StackChange> plan_undo(const store::View& view, const std::string&
       }
       break;
     }
-    if (spec.name != consenting && update::may_have_converted(view, *present->second, spec))
-      kept.push_back(spec.name);
+    const ServiceSpec& own = *view.spec_of(*present->second);
+    if (const auto newer = spec.name == consenting
+                               ? nullptr
+                               : update::converting_spec(view, *present->second, spec)) {
+      if (newer->task.container.image == own.task.container.image) kept.push_back(spec.name);
+      spec = *newer;
+    }
+    // A job's work may be half done, and somebody may have scaled the service meanwhile.
+    if (is_at_work(view, *present->second)) spec = own;
+    if (own.mode != failed.spec_of(spec.name)->mode && own.mode.index() == spec.mode.index())
+      spec.mode = own.mode;
   }
+  keep_heirs(view, stack, target, kept);
+  std::erase_if(target.services, [&](const ServiceSpec& spec) {
+    return !stack.services.contains(spec.name) &&
+           std::ranges::count(failed.deploy.kept, spec.name) > 0;
+  });
   model::StackChange change = plan_return(view, stack, target);
   // Left out, these aren't even tried again.
   std::erase_if(change.services, [&](const ServiceSpec& spec) {

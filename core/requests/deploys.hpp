@@ -21,6 +21,11 @@ namespace skep::requests {
 // The stack's services that are up. A very large one counts as up if its last update has succeeded.
 std::set<std::string> services_up(const store::View& view, const Stack& stack);
 
+// Those of these services that have done their work. If a deploy removes them, they begin its Deploy::kept, so that
+// its rollback leaves them out.
+std::vector<std::string> finished_among(const store::View& view,
+                                        const std::vector<std::string>& names);
+
 // The Deploy of the newest revision of `after`, to which `change` has led. `before` has the services before the
 // change, of which those in `up` were up, and the revisions that describe them.
 model::Deploy begin_deploy(const store::View& view, const Stack& before, const Stack& after,

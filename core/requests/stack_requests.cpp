@@ -87,6 +87,7 @@ class StackSwitch {
     }
     const std::set<std::string> up =
         judges_ ? services_up(draft_, before_) : std::set<std::string>();
+    finished_ = finished_among(draft_, change_.removed);
     if (change_.rollback_to == 0 || before_.revisions.empty() || was_edited(draft_, before_))
       SKEP_TRY(record("", "changed outside a deploy"));
     const Stack recorded = note_what_runs(up);
@@ -173,7 +174,9 @@ class StackSwitch {
     } else if (!recorded.revisions.empty()) {
       supersede(*draft_.get(recorded.revisions.back()->id));
     }
-    set_deploy(*stack.revisions.back(), begin_deploy(draft_, recorded, stack, up, change_));
+    model::Deploy deploy = begin_deploy(draft_, recorded, stack, up, change_);
+    deploy.kept = finished_;
+    set_deploy(*stack.revisions.back(), std::move(deploy));
   }
 
   // Returns the stack's service `name`, including this request's uncommitted changes. Null if the
@@ -379,7 +382,8 @@ class StackSwitch {
   const Stack before_;
   const bool judges_ =
       !change_.stack.empty() && draft_.cluster()->feature_level >= model::FeatureLevel::releases;
-  std::set<std::string> changing_;  // the existing services that have yet to get their new specs
+  std::vector<std::string> finished_;  // of the services that it removes
+  std::set<std::string> changing_;     // the existing services that have yet to get their new specs
   size_t template_steps_ = 0;
 };
 

@@ -102,12 +102,16 @@ Status roll_back(store::Draft& draft, const model::Service& service, Afterwards 
   return {};
 }
 
-bool may_have_converted(const store::View& view, const model::Service& service,
-                        const model::ServiceSpec& earlier) {
+store::Row<model::ServiceSpec> converting_spec(const store::View& view,
+                                               const model::Service& service,
+                                               const model::ServiceSpec& earlier) {
   using model::TaskState;
-  const std::string& image = view.spec_of(service)->task.container.image;
-  if (service.job || image == earlier.task.container.image) return false;
-  std::map<model::Slot, store::Row<model::Task>> last;  // of those that were told to start
+  if (service.job) return nullptr;
+  const auto rank = [](const store::Row<model::Task>& task) {
+    return std::pair(!task->ended(), task->status.applied_at);
+  };
+  // For each image and slot, the last task that was told to start.
+  std::map<std::pair<std::string, model::Slot>, store::Row<model::Task>> last;
   view.each_task_of_service(service.id, [&](const store::Row<model::Task>& task) {
     const model::TaskStatus& status = task->status;
     const store::Row<model::ServiceSpec> spec = view.spec_of(*task);
@@ -117,17 +121,23 @@ bool may_have_converted(const store::View& view, const model::Service& service,
             ? status.container && status.state != TaskState::rejected
             : status.state >= TaskState::starting ||
                   (status.state == TaskState::ready && task->desired == TaskState::running);
-    if (!may_have_run || spec->task.container.image != image || !writes_data(*task, *spec)) return;
-    store::Row<model::Task>& known = last[task->slot];
-    if (!known || std::pair(!known->ended(), known->status.applied_at) <=
-                      std::pair(!task->ended(), status.applied_at))
-      known = task;
+    if (!may_have_run || !writes_data(*task, *spec)) return;
+    store::Row<model::Task>& known = last[{spec->task.container.image, task->slot}];
+    if (!known || rank(known) <= rank(task)) known = task;
   });
-  return std::ranges::any_of(last, [](const auto& one) {
-    const model::TaskStatus& status = one.second->status;
-    return status.state != TaskState::complete &&
-           (status.state != TaskState::failed || status.is_unhealthy());
-  });
+  store::Row<model::Task> newest;
+  for (const auto& [key, task] : last) {
+    const auto& [image, slot] = key;
+    const auto own = last.find({earlier.task.container.image, slot});
+    const bool has_crashed =
+        task->status.state == TaskState::complete ||
+        (task->status.state == TaskState::failed && !task->status.is_unhealthy());
+    if (image != earlier.task.container.image && !has_crashed &&
+        (own == last.end() || rank(own->second) <= rank(task)) &&
+        (!newest || rank(newest) <= rank(task)))
+      newest = task;
+  }
+  return newest ? view.spec_of(*newest) : nullptr;
 }
 
 void keep_finished_slots(store::Draft& draft, const model::Service& service) {

@@ -26,10 +26,12 @@ enum class Afterwards : uint8_t { swapped, nothing };
 Status roll_back(store::Draft& draft, const model::Service& service, Afterwards afterwards,
                  std::string message);
 
-// Whether a return to `earlier` would give an older image data that a newer one has been running on. False if
-// the newer one's last task has crashed, because then nothing would serve. Reads all of the service's tasks.
-bool may_have_converted(const store::View& view, const model::Service& service,
-                        const model::ServiceSpec& earlier);
+// The last spec of another image that has been running on the service's data since `earlier`'s image did, and so may
+// have converted it; else null. An image whose last task has crashed doesn't count, because then nothing would serve.
+// Reads all of the service's tasks.
+store::Row<model::ServiceSpec> converting_spec(const store::View& view,
+                                               const model::Service& service,
+                                               const model::ServiceSpec& earlier);
 
 // Keeps a rollback from running the service's slots again in which its present spec has finished its work.
 void keep_finished_slots(store::Draft& draft, const model::Service& service);

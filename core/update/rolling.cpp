@@ -292,7 +292,7 @@ bool Updater::Pass::goes_back(std::string& cause) const {
   const store::Row<model::Task> task = pass_.draft.task(*last_failed_);
   if (task && is_held_up(pass_.draft, *task)) return false;
   const auto previous = pass_.draft.spec({pass_.service->id, pass_.service->previous_spec_version});
-  if (!previous || !may_have_converted(pass_.draft, *pass_.service, *previous)) return true;
+  if (!previous || !converting_spec(pass_.draft, *pass_.service, *previous)) return true;
   cause += "; it keeps its new image, which may have converted its data";
   return false;
 }

@@ -69,13 +69,12 @@ bool is_alone_in_slot(const store::View& view, const Task& task) {
   });
 }
 
-// A sidecar may be the one that listens, and may wait for this service to run.
+}  // namespace
+
 bool has_sidecars(const store::View& view, const model::Service& service) {
   return !view.tagged_ids(store::Kind::service, store::tie_tag(model::network_tie(service.name)))
               .empty();
 }
-
-}  // namespace
 
 bool starts_first_by_default(const store::View& view, const model::Service& service) {
   const auto direction =

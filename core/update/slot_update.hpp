@@ -18,6 +18,8 @@
 
 namespace skep::update {
 
+// A sidecar may be the one that listens, and may wait for this service to run.
+bool has_sidecars(const store::View& view, const model::Service& service);
 // Whether the service's rollout is start-first although its spec names no order.
 bool starts_first_by_default(const store::View& view, const model::Service& service);
 

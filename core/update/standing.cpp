@@ -16,6 +16,7 @@
 #include "core/store/passwords.hpp"
 #include "core/store/volumes.hpp"
 #include "core/update/match.hpp"
+#include "core/update/slot_update.hpp"
 
 namespace skep::update {
 namespace {
@@ -80,6 +81,7 @@ class Judge::Reading {
     judge_.running_ += uint64_t{is.runs} - uint64_t{was.runs};
     judge_.completed_ += uint64_t{is.completed} - uint64_t{was.completed};
     judge_.old_serving_ += uint64_t{is.old_serves} - uint64_t{was.old_serves};
+    judge_.deaf_ += uint64_t{is.is_deaf} - uint64_t{was.is_deaf};
     put_in(judge_.lagging_, slot, counts && (is.has_old || !(is.runs || is.completed)));
     put_in(judge_.failing_, slot, is.failures > 0 || is.gave_up || is.lacking);
   }
@@ -101,6 +103,11 @@ class Judge::Reading {
       result.is_looping = true;
       if (!result.task) result.task = slot->ended->id;
     }
+    result.is_deaf = judge_.deaf_ > 0;
+    if (result.is_deaf) result.text += ", but nothing listens on its published ports";
+    result.has_finished = judge_.completed_ > 0 && judge_.completed_ == judge_.facts_.size() &&
+                          spec_->task.restart &&
+                          spec_->task.restart->condition != model::RestartCondition::any;
     result.text = model::printable(result.text);
     return result;
   }
@@ -129,6 +136,7 @@ class Judge::Reading {
       is.lacking = task;
     if (serves && !service_.job && !is_closed(*task)) {
       is.runs = true;
+      is.is_deaf = status.conditions.has(ConditionKind::not_listening);
       judge_.last_start_ = std::max(judge_.last_start_, status.applied_at);
     } else if (is_wanted || !is.next) {
       is.next = task;
@@ -219,10 +227,10 @@ class Judge::Reading {
     const model::TaskStatus& status = slot.next->status;
     const Terms& terms = judge_.terms_;
     if (status.conditions.has(ConditionKind::fits_no_node))
-      return std::max({terms.since, status.applied_at, judge_.last_start_,
-                       slot.next->meta.created_at ? slot.next->meta.created_at : now_}) +
+      return std::max({terms.since, status.applied_at, status.timestamp, judge_.last_start_}) +
              kUnplacedMax;
-    const bool has_wrong_port = is_closed(*slot.next) && watch_.is_changed && !terms.restarts_any &&
+    const bool has_wrong_port = is_closed(*slot.next) && watch_.is_changed &&
+                                !(terms.restarts_any && has_sidecars(view_, service_)) &&
                                 status.applied_at < terms.since && !status.listening_ports.empty();
     return has_wrong_port ? terms.since + kClosedPortMax : model::WallTime();
   }
@@ -233,10 +241,30 @@ class Judge::Reading {
     return job ? job->total_completions : judge_.facts_.size();
   }
 
+  // A global service that has no node is up only if it had none before either.
+  std::optional<Standing> without_slots() const {
+    if (!model::is_global(spec_->mode) || service_.job || !watch_.is_changed ||
+        !judge_.facts_.empty() || spec_->settings.is_stopped)
+      return std::nullopt;
+    const auto node_for = [&](const model::ServiceSpec& spec, bool is_down) {
+      return view_.first<model::Node>([&](const model::Node& node) {
+        return node.is_down() == is_down && !node.has_left() && !node.is_drained() &&
+               model::satisfies_constraints(node, spec.task);
+      });
+    };
+    if (node_for(*spec_, false)) return std::nullopt;
+    if (const auto node = node_for(*spec_, true))
+      return Standing{.text = node->shown_name() + " is down", .is_held_up = true};
+    const auto before = view_.spec({service_.id, service_.previous_spec_version});
+    if (!before || !node_for(*before, false) || judge_.terms_.is_rollback) return std::nullopt;
+    return Standing{State::failed, "no node meets its constraints"};
+  }
+
   Standing progress(const std::vector<const SlotFacts*>& lagging, const SlotFacts* held) const {
     if (service_.wait) return {State::waiting, model::wait_message(*service_.wait)};
     if (service_.rollout && !service_.rollout->held_by.empty())
       return {.text = model::rollout_message(service_), .is_held_up = true};
+    if (const std::optional<Standing> nowhere = without_slots()) return *nowhere;
     const uint64_t done = judge_.running_ + judge_.completed_, wanted = slots_wanted();
     std::string counts = fmt::format("{}/{}", done + judge_.old_serving_, wanted);
     if (done >= wanted && lagging.empty()) return settled(counts);

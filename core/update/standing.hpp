@@ -28,6 +28,8 @@ struct Standing {
   model::TaskId task{};          // whose log may tell more
   bool is_held_up = false;       // by a node or a registry
   bool is_looping = false;       // a slot has failed three times, even if it runs just now
+  bool is_deaf = false;          // a task runs, but listens on none of its published ports
+  bool has_finished = false;     // each slot has completed, and won't start again
   model::WallTime changes_at{};  // when time alone changes this; zero: never
 };
 
@@ -55,7 +57,8 @@ class Judge {
  private:
   class Reading;
   struct SlotFacts {
-    bool runs = false, completed = false, has_old = false, old_serves = false, gave_up = false;
+    bool runs = false, completed = false, has_old = false, old_serves = false, gave_up = false,
+         is_deaf = false;
     uint64_t failures = 0;
     store::Row<model::Task> ended;    // the last one that has ended by itself
     store::Row<model::Task> next;     // the one that is to run
@@ -68,7 +71,7 @@ class Judge {
   std::map<model::Slot, SlotFacts> facts_;
   std::set<model::Slot> lagging_;  // not done with the current spec
   std::set<model::Slot> failing_;  // with a failure
-  uint64_t running_ = 0, completed_ = 0, old_serving_ = 0;
+  uint64_t running_ = 0, completed_ = 0, old_serving_ = 0, deaf_ = 0;
   model::WallTime last_start_;
 };
 

@@ -152,6 +152,7 @@ class Telling {
         std::ranges::all_of(release.images, [](auto& one) { return is_good(one.second); });
     std::map<std::string, std::string> expected = is_all_good ? release.images : last_good_;
     bool keeps_db = false;
+    const bool had_hung = expected.contains("app_db") && !is_good(expected["app_db"]);
     for (const auto& revision : requests::read_stack(world_.store(), "app").revisions) {
       const model::Deploy& deploy = revision->deploy;
       if (revision->number <= judged_) continue;
@@ -166,20 +167,20 @@ class Telling {
                                                                          : Outcome::good;
       const bool was_kept = keeps_db;
       keeps_db = !deploy.kept.empty() || (was_kept && deploy.outcome != Outcome::rolled_back);
-      const bool is_db_bad = (was_kept || keeps_db) && !is_good(release.images.at("app_db"));
+      const bool is_db_bad = (was_kept || keeps_db) ? !is_good(release.images.at("app_db"))
+                                                    : had_hung && revision->number > number;
       check(deploy.outcome == right || is_db_bad,
             fmt::format("revision {} is {}: {}", judged_, outcome, deploy.why));
       check(deploy.kept.empty() || deploy.kept == std::vector<std::string>{"app_db"},
             "a service without data is kept");
     }
-    last_good_ = expected;
     if (keeps_db) {
       const std::string image = expected["app_db"] = release.images.at("app_db");
       check(is_good(image) || program_of(image) == "hangs", "a database that has crashed is kept");
-      if (is_good(image)) last_good_ = expected;
       ++counts["databases kept"];
     }
     check(images() == expected, "the last good version isn't what runs");
+    last_good_ = expected;
   }
 
   void step() {
@@ -248,7 +249,8 @@ class Telling {
   const bool traces_;
   test::World world_;
   const model::WallTime begun_ = world_.now();
-  std::map<std::string, std::string> last_good_;
+  std::map<std::string, std::string>
+      last_good_;                   // or the last image that has run on the database's files
   std::set<std::string> finished_;  // the images with which app_migrate has
   uint64_t judged_ = 0;             // the last revision
   std::string history_;

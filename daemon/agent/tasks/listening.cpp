@@ -141,13 +141,46 @@ bool TaskController::tells_its_ports() const {
          (!assigned.task.addresses.empty() || !tcp_targets(node_, assigned).empty());
 }
 
+bool TaskController::fails_for(const std::string& stray, const Ports& closed,
+                               base::MonoTime& since) {
+  if (stray.empty() || closed.empty()) since = base::mono_time();
+  if (closed.empty() || base::mono_time() - since < kStrayPortWaits * node_.options.listen_wait_max)
+    return false;
+  set({ConditionKind::unhealthy,
+       fmt::format("it listens on {}, but not on {}, which has answered before; change the "
+                   "program's port or address, or the one that leads there",
+                   stray, ports_text(closed))});
+  return true;
+}
+
+asio::awaitable<void> TaskController::await_health() {
+  const std::optional<health::State>& checked = stored_.container.health;
+  const model::Task& task = stored_.assigned.task;
+  base::MonoTime stray_since = base::mono_time();
+  note_health();
+  while (goes_on() && checked && checked->condition == health::Condition::starting) {
+    if (task.served_ports.empty()) {
+      co_await container_.changed().changed();
+    } else {
+      const Result<Listeners> found = co_await node_.sandboxes.listening(SandboxId{task.id.bits});
+      const Ports served(task.served_ports.begin(), task.served_ports.end());
+      const Ports closed = found ? without(served, found->open) : Ports();
+      if (fails_for(found ? stray_listener(task, closed, served, *found) : "", closed, stray_since))
+        co_return;
+      if (goes_on() && checked->condition == health::Condition::starting)
+        co_await container_.changed().changed_within(kLookPauseMin);
+    }
+    note_health();
+  }
+}
+
 asio::awaitable<std::string> TaskController::await_listening() {
   const base::MonoTime begun = base::mono_time();
   const AgentOptions& options = node_.options;
   const model::Task& task = stored_.assigned.task;
   const bool is_checked = stored_.container.health.has_value();  // and has passed
   Backoff backoff(kListenPauseFirst, kListenPauseMax);
-  std::optional<base::MonoTime> stray_since;
+  base::MonoTime stray_since = begun;
   bool announced = false;
   while (goes_on()) {
     const Ports served(task.served_ports.begin(), task.served_ports.end());
@@ -163,15 +196,7 @@ asio::awaitable<std::string> TaskController::await_listening() {
     const Ports closed = without(served, found->open);
     if (listens == Listens::enough && closed.empty()) break;
     const std::string stray = stray_listener(task, closed, targets, *found);
-    if (stray.empty() || !stray_since) stray_since = base::mono_time();
-    if (!closed.empty() &&
-        base::mono_time() - *stray_since >= kStrayPortWaits * options.listen_wait_max) {
-      set({ConditionKind::unhealthy,
-           fmt::format("it listens on {}, but not on {}, which has answered before; change the "
-                       "program's port or address, or the one that leads there",
-                       stray, ports_text(closed))});
-      break;
-    }
+    if (fails_for(stray, closed, stray_since)) break;
     const bool may_be_starting =
         listens == Listens::on_none && (stray.empty() || !published.empty());
     const auto limit = may_be_starting && task.made_for.rollout ? options.update_listen_wait_max

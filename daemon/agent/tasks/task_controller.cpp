@@ -437,12 +437,7 @@ asio::awaitable<void> TaskController::start_step() {
 }
 
 asio::awaitable<void> TaskController::starting_step() {
-  const std::optional<health::State>& checked = stored_.container.health;
-  note_health();
-  while (goes_on() && checked && checked->condition == health::Condition::starting) {
-    co_await container_.changed().changed();
-    note_health();
-  }
+  co_await await_health();
   const std::string not_listening = co_await await_listening();
   // An update would go on at once if the first report of RUNNING didn't name a closed port.
   ports_due_ = true;

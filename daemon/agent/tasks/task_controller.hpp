@@ -132,6 +132,10 @@ class TaskController final : private ContainerOwner {
   // listening.cpp defines the following.
   // Whether others can reach the task, so that the managers should know where it listens.
   bool tells_its_ports() const;
+  // Makes the task unhealthy if it has long listened on `stray` in place of the ports `closed`. `since` is its memory.
+  bool fails_for(const std::string& stray, const std::set<uint16_t>& closed, base::MonoTime& since);
+  // Waits until its health check, if it has one, has a verdict.
+  asio::awaitable<void> await_health();
   // Waits until the task listens on its published ports, and where its predecessor did. Returns a warning
   // if it listens on none of the former in time. Makes it unhealthy if it has moved from a port that it must serve.
   asio::awaitable<std::string> await_listening();

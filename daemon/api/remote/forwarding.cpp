@@ -99,13 +99,14 @@ Result<std::string> with_confirmed_ids(const store::View& store, const std::stri
   return answer.dump();
 }
 
-// Of a slot's tasks that have had a container, the one that runs, or else the newest.
+// Of a slot's tasks that have had a container, the one that runs or starts, or else the newest.
 store::Row<model::Task> best_in_slot(const store::View& store, model::ServiceId service,
                                      model::Slot slot) {
   store::Row<model::Task> best;
   const auto rank = [](const model::Task& task) {
     const bool runs = task.status.state == model::TaskState::running;
-    return std::tuple(runs && task.wanted(), runs || task.ended(), task.meta.created_at);
+    const bool starts = task.status.state == model::TaskState::starting && task.wanted();
+    return std::tuple(runs && task.wanted(), runs || starts, task.ended(), task.meta.created_at);
   };
   store.each_task_of_slot(service, slot, [&](const store::Row<model::Task>& task) {
     if (task->status.container && (!best || rank(*task) > rank(*best))) best = task;

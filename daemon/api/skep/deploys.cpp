@@ -29,7 +29,10 @@ nlohmann::json describe(const model::StackRevision& revision) {
   json["Why"] = deploy.why;
   json["Culprit"] = deploy.culprit;
   json["Task"] = deploy.task ? deploy.task.str() : "";
-  json["Kept"] = deploy.kept;
+  json["Kept"] = nlohmann::json::array();
+  for (const std::string& name : deploy.kept) {
+    if (revision.spec_of(name)) json["Kept"] += name;
+  }
   json["Requests"] = deploy.requests;
   json["Failures"] = deploy.failures;
   json["Backup"] = deploy.backup;
@@ -67,10 +70,10 @@ nlohmann::json describe_service(const store::View& store, model::Service service
 Result<nlohmann::json> describe_progress(const store::View& store, const Request& request,
                                          model::WallTime now) {
   SKEP_TRY_ASSIGN(const std::optional<int64_t> number, request.query_number("revision"));
-  const std::string_view given = request.query_value("since");
+  const std::string_view given = request.query_value("after");
   const std::optional<model::WallTime> since = given.empty() ? now : model::parse_time(given);
   if (!since)
-    return fail(ErrorKind::invalid, "query since: expected the time of an earlier answer's Now");
+    return fail(ErrorKind::invalid, "query after: expected the time of an earlier answer's Now");
   nlohmann::json json = {{"Now", model::time_text(now)}, {"Services", nlohmann::json::array()}};
   const model::StackRevision* running = nullptr;
   const auto add = [&](const store::Row<model::Service>& service) {

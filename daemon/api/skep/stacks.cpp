@@ -26,6 +26,7 @@
 #include "core/scheduler/groups.hpp"
 #include "core/store/view.hpp"
 #include "core/update/match.hpp"
+#include "core/update/rollback.hpp"
 #include "core/update/slot_update.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/docker_json/stack.hpp"
@@ -260,6 +261,18 @@ bool has_overlapped(const requests::Stack& stack, const std::string& service) {
   return false;
 }
 
+// `present` is the service before the rollback, or null.
+void warn_of_rollback(const store::View& store, const model::Service* present,
+                      const model::Service& service, const model::ServiceSpec& spec,
+                      std::vector<std::string>& warnings) {
+  if (service.job && !service.is_scheduled())
+    warnings.push_back("the job " + spec.name +
+                       " is stopped and isn't run again, and what it did isn't undone");
+  if (present && update::converting_spec(store, *present, spec))
+    warnings.push_back(
+        spec.name + " gets its former image, although the present one may have converted its data");
+}
+
 // One service's command may have the password of another.
 StackValues values_of(const store::View& store, const requests::Stack& before,
                       const model::StackChange& change) {
@@ -320,8 +333,8 @@ Result<StackPreview> preview_change(const store::View& store, const Asker& asker
       may = may_steer_group(principal, draft, spec,
                             present ? store.spec_of(*present).get() : nullptr);
     if (!may) return fail(may.error().within("service " + spec.name));
-    if (change.rollback_to != 0 && service.job && !service.is_scheduled())
-      warnings.push_back("the job " + spec.name + " isn't run again, and what it did isn't undone");
+    if (change.rollback_to != 0)
+      warn_of_rollback(store, before.services[spec.name].get(), service, spec, warnings);
   }
   if (change.rollback_to == 0 && change.reason.empty() &&
       std::ranges::any_of(change.services, &needs_vetting))

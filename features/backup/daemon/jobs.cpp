@@ -338,15 +338,15 @@ api::Answer post_stack_backup(Context& context, const api::Request& request, Exc
   const std::string stack = request.parameter("name");
   SKEP_CO_TRY(requests::check_stack_name(stack));
   SKEP_CO_TRY(model::may_use_stack(request.principal, stack));
-  SKEP_CO_TRY_ASSIGN(const store::View* store, api::need_store(context));
-  if (requests::read_stack(*store, stack).services.empty())
-    co_return fail(ErrorKind::not_found, "stack " + stack + " not found; see `skep stack ls`");
   Context whole = context;
   whole.scope = nullptr;
   SKEP_CO_TRY_ASSIGN(const model::Backups state, stored_backups(whole));
   if (state.folder_node && state.folder_node != context.control.membership().node)
     co_return co_await api::relay_to_node(whole, request, state.folder_node,
                                           "/skep/v1/stacks/" + stack + "/backup", exchange, {});
+  if (state.location.empty())
+    co_return fail(ErrorKind::precondition,
+                   "backups are off; an administrator turns them on with `skep backup init`");
   if (!co_await exchange.begin_stream(200, api::kMultiplexed)) co_return api::Response::sent();
   // The job's lines name the repository, and the volumes of other stacks that share a moment.
   Exchange* const client = request.principal.role == api::Role::admin ? &exchange : nullptr;

@@ -45,6 +45,10 @@ def test_a_deploy_saves_its_stacks_data_first_and_a_rollback_says_how_to_restore
     assert node1.exec("shop_db.1", "cat /data/file") == "migrated"
     node1.skep(re.search("run `skep (backup restore .*)`", output)[1])
     assert node1.exec("shop_db.1", "cat /data/file") == "old"
+    node1.exec("shop_db.1", "echo last >/data/file")
+    node1.skep("stack rm shop")
+    deploy("echo migrated >/data/file", "--backup")
+    assert repository.texts("shop_data") == ["last"]
 
 
 def test_a_pinned_backup_of_a_bound_folder_fills_a_staging_copy_and_is_removed(repository, tmp_path):

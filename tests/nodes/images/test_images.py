@@ -73,65 +73,6 @@ def own_logins(tmp_path, monkeypatch):
     monkeypatch.setenv("DOCKER_CONFIG", str(tmp_path))
 
 
-def manifest_requests():
-    """Returns their methods, and forgets them."""
-    lines = (WORK / "requests").read_text().splitlines()
-    (WORK / "requests").write_text("")
-    return [line.split()[0] for line in lines if "/manifests/" in line]
-
-
-def deploy_tag(flags="", keys=None, **options):
-    web = {"image": f"{OPEN}/tagged:1", "deploy": {"update_config": {"monitor": "100ms"}}, "labels": {"skep.volumes": "move"}}
-    return node1.skep(f"stack deploy {flags} -c - tagged", input=json.dumps({"services": {"web": web | (keys or {})}}), stderr=STDOUT, **options)
-
-
-def test_a_newer_image_is_noticed_by_requests_that_count_as_no_pull():
-    deploy_tag()
-    manifest_requests()
-    assert "Nothing to change" in deploy_tag()
-    assert set(manifest_requests()) == {"HEAD"}
-    push("newer")
-    assert node1.skep("stack outdated") == Matching("^tagged_web +.*tagged:1$")
-    assert node1.skep("status", check=False) == Matching("^images +ok +1 service has a newer image: tagged_web")
-    assert "Nothing to change" in deploy_tag(keys={"pull_policy": "missing"})
-    deploy_tag()
-    assert "newer image" not in node1.skep("status", check=False)
-    push("one")
-    node1.skep("stack rm tagged")
-
-
-@pytest.mark.endurance
-@pytest.mark.parametrize("fault", ["silent", "limited"])
-def test_a_deploy_fails_if_the_registry_cannot_say_what_a_tag_is(fault):
-    deploy_tag()
-    push(fault)
-    (WORK / fault).touch()
-    try:
-        deploy_tag(fails="could not be looked up .* so nothing was changed" if fault == "silent" else "limit of requests.*nothing was changed")
-    finally:
-        (WORK / fault).unlink()
-    deploy_tag()
-    wait_for_build("tagged_web", fault)
-    push("one")
-    node1.skep("stack rm tagged")
-
-
-@pytest.mark.endurance
-def test_a_task_waits_long_for_a_registry_at_its_limit():
-    push("rationed")
-    (WORK / "limited").touch()
-    try:
-        create(f"rationed --no-resolve-image {OPEN}/rationed")
-        node1.wait_for_task("rationed", "limit of pulls.*docker login")
-        manifest_requests()
-        time.sleep(10)
-        assert manifest_requests() == []
-    finally:
-        (WORK / "limited").unlink()
-        push("one")
-        node1.skep("service rm rationed")
-
-
 def test_archives_are_loaded_and_saved_and_a_bad_one_leaves_nothing(tmp_path, monkeypatch):
     def stored():
         return [re.findall(r"(?m)^\S+", node1.shell(f"ctr -n k8s.io {listing}"))
@@ -294,3 +235,62 @@ def test_a_full_disk_costs_a_pulled_image_but_not_a_loaded_one_or_that_of_a_prev
     eventually(lambda: node1.skep("node ls"), Matching("the disk that holds the images is full"))
     eventually(lambda: repositories() & {"old", "team/oci"}, {"old"})
     assert previous in node1.docker("images --digests --no-trunc")
+
+
+def manifest_requests():
+    """Returns their methods, and forgets them."""
+    lines = (WORK / "requests").read_text().splitlines()
+    (WORK / "requests").write_text("")
+    return [line.split()[0] for line in lines if "/manifests/" in line]
+
+
+def deploy_tag(flags="", keys=None, **options):
+    web = {"image": f"{OPEN}/tagged:1", "deploy": {"update_config": {"monitor": "100ms"}}, "labels": {"skep.volumes": "move"}}
+    return node1.skep(f"stack deploy {flags} -c - tagged", input=json.dumps({"services": {"web": web | (keys or {})}}), stderr=STDOUT, **options)
+
+
+def test_a_newer_image_is_noticed_by_requests_that_count_as_no_pull():
+    deploy_tag()
+    manifest_requests()
+    assert "Nothing to change" in deploy_tag()
+    assert set(manifest_requests()) == {"HEAD"}
+    push("newer")
+    assert node1.skep("stack outdated") == Matching("^tagged_web +.*tagged:1$")
+    assert node1.skep("status", check=False) == Matching("^images +ok +1 service has a newer image: tagged_web")
+    assert "Nothing to change" in deploy_tag(keys={"pull_policy": "missing"})
+    deploy_tag()
+    assert "newer image" not in node1.skep("status", check=False)
+    push("one")
+    node1.skep("stack rm tagged")
+
+
+@pytest.mark.endurance
+@pytest.mark.parametrize("fault", ["silent", "limited"])
+def test_a_deploy_fails_if_the_registry_cannot_say_what_a_tag_is(fault):
+    deploy_tag()
+    push(fault)
+    (WORK / fault).touch()
+    try:
+        deploy_tag(fails="could not be looked up .* so nothing was changed" if fault == "silent" else "limit of requests.*nothing was changed")
+    finally:
+        (WORK / fault).unlink()
+    deploy_tag()
+    wait_for_build("tagged_web", fault)
+    push("one")
+    node1.skep("stack rm tagged")
+
+
+@pytest.mark.endurance
+def test_a_task_waits_long_for_a_registry_at_its_limit():
+    push("rationed")
+    (WORK / "limited").touch()
+    try:
+        create(f"rationed --no-resolve-image {OPEN}/rationed")
+        node1.wait_for_task("rationed", "limit of pulls.*docker login")
+        manifest_requests()
+        time.sleep(10)
+        assert manifest_requests() == []
+    finally:
+        (WORK / "limited").unlink()
+        push("one")
+        node1.skep("service rm rationed")

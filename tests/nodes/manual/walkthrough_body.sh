@@ -242,7 +242,7 @@ change_it() {
   expect '6 httpd:2.4.35' images_of_my_web
 
   refuses 'update paused due to failure or early termination of task' \
-    type 1 service update --image httpd:no-such-tag my_web
+    type 1 service update --update-failure-action pause --image httpd:no-such-tag my_web
   expect '6 httpd:2.4.35' images_of_my_web
   says 'State:\s+paused' type 1 service inspect --pretty my_web
   says 'converged$' type 1 service update --image httpd:2.4.34 --update-delay 0s --update-parallelism 0 my_web

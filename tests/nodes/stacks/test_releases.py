@@ -3,6 +3,7 @@
 SPDX-License-Identifier: Apache-2.0
 """
 import json
+from concurrent.futures import ThreadPoolExecutor
 from subprocess import STDOUT
 
 import pytest
@@ -183,3 +184,63 @@ def test_a_node_that_is_down_is_no_reason_to_go_back(project):
     node3.playground("start")
     eventually(lambda: "running" not in outcomes(project))
     assert outcomes(project) == ["good", "good"], node1.skep("stack history", project.name, stderr=STDOUT)
+
+
+@pytest.mark.endurance
+@pytest.mark.parametrize("way", ["a second deploy", "a new name"])
+def test_no_way_back_gives_converted_data_to_the_old_image(project, way):
+    def database(name, image, **keys):
+        project.services = {}
+        project.service(name, "data:/data", image=image, command=f"sh -c 'echo {image} >>/data/file; sleep 600'", **keys)
+
+    project.volumes = {"data": {}}
+    database("db", HTTPD)
+    project.deploy()
+    if way == "a new name":
+        database("pg", "httpd:2.4.35")
+        project.service("web", command="sh -c 'sleep 1; exit 3'", depends_on=["pg"], deploy={})
+        project.deploy("--prune", fails="pg stays on its new image")
+    else:
+        database("db", "httpd:2.4.35", healthcheck={"test": "false", "interval": "1s"})
+        project.deploy("--timeout 3s", fails="db stays on its new image")
+        database("db", "httpd:2.4.99")
+        project.deploy("--timeout 3s", fails="No such image")
+    name = f"{project.name}_{next(iter(project.services))}.1"
+    eventually(lambda: node1.exec(name, "uniq /data/file").split(), [HTTPD, "httpd:2.4.35"])
+
+
+@pytest.mark.endurance
+def test_a_rollback_keeps_a_scale_lets_a_job_finish_and_leaves_finished_work_out(project):
+    project.service("web", deploy=QUICK)
+    project.service("seed", command="true", restart="no")
+    project.service("job", command="true", deploy={"mode": "replicated-job"})
+    project.deploy()
+    del project.services["seed"]
+    project.services["job"]["command"] = "sleep 6"
+    project.services["web"] |= {"command": "sh -c 'sleep 2; exit 3'", "deploy": {}}
+    with ThreadPoolExecutor() as threads:
+        deploy = threads.submit(project.deploy, "--prune", fails="rolled back to revision 1")
+        eventually(lambda: command_of(project), containing("exit"))
+        eventually(lambda: node1.skep(f"service scale -d {project.name}_web=2"))
+        deploy.result()
+    assert outcomes(project) == ["good", "rolled back", "good"]
+    assert len(node1.running(f"{project.name}_web")) == 2
+    assert "seed" not in node1.skep("stack services", project.name)
+    eventually(lambda: [one["Spec"]["ContainerSpec"]["Args"] for one in node1.tasks(f"{project.name}_job", "complete")].count(["sleep", "6"]))
+
+
+@pytest.mark.endurance
+@pytest.mark.parametrize("change, cause", [
+    ({"deploy": {"mode": "global", "placement": {"constraints": ["node.labels.typo==x"]}}}, "no node meets its constraints"),
+    ({"deploy": {"mode": "global", "resources": {"reservations": {"memory": "900G"}}}}, "has failed: no suitable node"),
+    ({"deploy": {}, "command": serving("two", 81)}, "the port that it has taken over"),
+    ({"command": serving("two", 81), "healthcheck": {"test": "wget -qO- 127.0.0.1/who"}}, "listens on port 81"),
+    ({"ports": ["8103:81"]}, "doesn't listen")])
+def test_a_deploy_that_leaves_a_port_dead_fails_soon(project, change, cause):
+    project.service("web", command=serving("one"), ports=["8103:80"], deploy=QUICK | {"mode": "global"})
+    project.service("other")
+    project.deploy()
+    project.services["web"] |= change
+    project.services["other"]["command"] = "sleep 700"
+    project.deploy("--timeout 90s", fails=f"{cause}.*rolled back to revision 1")
+    assert get(node1.address, 8103) == "one"
