@@ -19,7 +19,7 @@ import sys
 
 from harness import FROM_OUTSIDE, TREE, background, node1, run
 from measuring import isolate, machine, start_cluster
-from sites import PROXY, Sites
+from sites import Sites
 
 sys.path.append(str(TREE / "tests/support/apps"))
 import images
@@ -50,7 +50,7 @@ def start_proxies():
     sites.wait_for("site.test")
     addresses = [task["NetworksAttachments"][0]["Addresses"][0].split("/")[0] for task in node1.running("site")]
     plain = BY_HAND + "".join(f"  server {one} {one}:80\n" for one in addresses)
-    rules = node1.exec(node1.container(PROXY), "grep 'if { status ge 500 }' /run/secrets/haproxy.cfg")
+    rules = node1.shell(f"grep -h 'if . status ge 500' {node1.folder}/run/secrets/*/shared/haproxy.cfg")
     counting = plain[plain.index("listen site"):].replace("site", "counting").replace("8443", "8444")
     node1.skep("config create cfg -", input=plain + counting + rules.replace("lua.note_failure", "set-var(txn.a) src") + "\n")
     node1.skep("secret create pem -", input=node1.shell(f"cat {node1.folder}/run/secrets/*/shared/*.pem"))

@@ -55,7 +55,7 @@ def beyond_own_starts(build: str, *services: str) -> float:
 
     wait_until_idle()
     begun = time.time()
-    with background(SKEP, "-H", node1.host, "stack", "deploy", "-q", "-c", write_file(build), "shop") as deploy:
+    with background(SKEP, "-H", node1.host, "stack", "deploy", "-q", "-c", write_file(build), "shop", output="/dev/null") as deploy:
         poll(lambda: count() >= 2 + (build == "one"))
         taken = time.time() - begun
         assert deploy.wait() == 0
@@ -71,7 +71,7 @@ def one_round() -> tuple[float, float, float, int, int]:
         node1.skep("stack rollback shop")
         rollback = time.time()
         rollback -= max(ready for _, ready in starts("web"))
-    node1.skep("stack rm --volumes --force shop")
+    node1.skep("stack rm --volumes shop")
     return first, update, rollback, visitor.answers.total(), len(visitor.failures)
 
 
