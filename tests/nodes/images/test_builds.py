@@ -152,12 +152,13 @@ def test_a_built_image_belongs_to_its_stack_and_is_built_once(relay):
         return "{a: {build: ., image: shop-app, environment: {A: %s}}, b: {build: ., image: shop-worker}}" % word
 
     project = Project(relay, "shop", services(1), "buildah")
-    assert project.deploy("--builder=buildah").count("with buildah") == 1
+    builds = project.deploy("--builder=buildah").count("with buildah")
     (project.folder / "text").write_text("a branch")
     project.deploy("--builder=buildah", "staging")
     (project.folder / "compose.yaml").write_text(f"services: {services(2)}")
     node1.skep("stack deploy -c", project.folder / "compose.yaml")
     assert [in_task(name, "/busybox cat /text") for name in ("shop_a", "shop_b", "staging_a")] == ["one", "one", "a branch"]
+    assert builds == 1
     node1.skep("stack rm shop staging")
 
 
