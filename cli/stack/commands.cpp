@@ -272,32 +272,32 @@ class StackClient {
 
   // Follows the leader's rollback, if there is one. Returns the sentence about it all as an error.
   Result<int> explain(const Watched& failed, const Awaited& first) {
-    has_failed_ = text_at(failed.deploy, "/Outcome") == "failed";
+    has_failed_ = failed.stays_failed;
     std::string text = failed.failure;
-    Strings kept = array_at(failed.deploy, "/Kept").get<Strings>();
+    Strings kept = failed.kept;
     // A service that one rollback has kept goes back in a second one, if it crashes.
     Watched last = failed;
     for (Awaited undo{name_, first.revision + 1, first.since}; last.is_undone; ++undo.revision) {
       say("Rolling back.");
-      kept = array_at(last.deploy, "/Kept").get<Strings>();
+      kept = last.kept;
       SKEP_TRY_ASSIGN(last, watch_services(daemon_, undo, options_));
       if (last.end == Watched::End::interrupted) return leave();
       if (last.end == Watched::End::failed) {
         text += (last.is_undone ? "; " : "; the rollback failed too: ") + last.failure;
       } else {
-        text += "; the stack was rolled back to revision " + compact(last.deploy["RollbackTo"]);
+        text += "; the stack was rolled back to revision " + std::to_string(last.rollback_to);
       }
     }
     if (!kept.empty())
       text += "; " + model::join(kept, " and ") +
               " stays on its new image, which may have converted its data (`skep stack rollback "
               "--to " +
-              compact(failed.deploy["Base"]) + "` takes that back too)";
-    if (const std::string backup = text_at(failed.deploy, "/Backup"); !backup.empty())
+              std::to_string(failed.base) + "` takes that back too)";
+    if (!failed.backup.empty())
       text += fmt::format(
           "; for the data from before, run `skep backup restore --stack {} "
           "--backup {} --replace`",
-          name_, backup);
+          name_, failed.backup);
     return fail(ErrorKind::conflict, text);
   }
 

@@ -36,17 +36,21 @@ class Watcher {
 
  private:
   ProgressStep read(const Json& progress) {
-    result.deploy = value_at(progress, "/Deploy");
-    const std::string outcome = text_at(result.deploy, "/Outcome");
+    const Json& deploy = value_at(progress, "/Deploy");
+    const std::string outcome = text_at(deploy, "/Outcome");
     const bool is_newest = integer_at(progress, "/Newest") == awaited_.revision;
     const Json& services = array_at(progress, "/Services");
     ProgressStep step;
     if (is_newest) show(services, step);
+    result.stays_failed = outcome == "failed";
+    result.kept = array_at(deploy, "/Kept").get<Strings>();
+    result.base = integer_at(deploy, "/Base");
+    result.rollback_to = integer_at(deploy, "/RollbackTo");
+    result.backup = text_at(deploy, "/Backup");
     result.warnings = array_at(progress, "/Warnings").get<Strings>();
     result.is_undone = outcome == model::kOutcomeNames[size_t(model::Deploy::Outcome::rolled_back)];
-    if (!text_at(result.deploy, "/Culprit").empty() && outcome != "good") {
-      blame(text_at(result.deploy, "/Culprit"), text_at(result.deploy, "/Task"),
-            text_at(result.deploy, "/Why"));
+    if (!text_at(deploy, "/Culprit").empty() && outcome != "good") {
+      blame(text_at(deploy, "/Culprit"), text_at(deploy, "/Task"), text_at(deploy, "/Why"));
       if (outcome != "running") step.end = ProgressEnd::succeeded;
     } else if (outcome == "running") {
       if (now() > deadline_ + kVerdictWait) give_up(services, step);

@@ -23,12 +23,16 @@ struct Awaited {
 struct Watched {
   enum class End : uint8_t { up, failed, interrupted };
   End end = End::up;
-  Json deploy{};          // the revision as its history has it; null if there is none
   std::string failure{};  // a sentence
   std::string culprit{};
   Strings passed_over{};  // services that aren't up, and weren't waited for
   Strings warnings{};
+  // The rest is from the revision's history, if there is one.
+  bool stays_failed = false;
   bool is_undone = false;  // the next revision is its rollback
+  Strings kept{};
+  int64_t base = 0, rollback_to = 0;
+  std::string backup{};
 };
 
 // The managers' answer for `stack`, or for all services.
