@@ -26,8 +26,8 @@ std::set<std::string> services_up(const store::View& view, const Stack& stack);
 std::vector<std::string> finished_among(const store::View& view,
                                         const std::vector<std::string>& names);
 
-// The Deploy of the newest revision of `after`, to which `change` has led. `before` has the services before the
-// change, of which those in `up` were up, and the revisions that describe them.
+// The Deploy of the newest revision of `after`, to which `change` has led. `before` is the stack before
+// the change, and `up` names its services that were up then.
 model::Deploy begin_deploy(const store::View& view, const Stack& before, const Stack& after,
                            const std::set<std::string>& up, const model::StackChange& change);
 

@@ -34,7 +34,7 @@ std::vector<uint16_t> served_ports(const ServiceSpec& before, const std::vector<
 bool names_failure_action(const ServiceSpec& spec);
 
 // Whether updates, or else rollbacks, start the new task first although the spec names no order. That is
-// so for a site of which two tasks can run side by side.
+// so for a site whose tasks can run side by side.
 enum class Direction : uint8_t { update, rollback };
 bool starts_first_by_default(const ServiceSpec& spec, Direction direction);
 
