@@ -46,6 +46,8 @@ skep_sim_test(sim_data 500 50 skep_sim_data)
 add_test(NAME sim_data_unsent_writes_after_a_rejoin COMMAND skep_sim_data 40869)
 # An upload is moved away from the node on which a standby was to replace it.
 add_test(NAME sim_data_upload_leaves_a_standby COMMAND skep_sim_data 47338)
+# A task that is cut off writes first to its folder, and so do new replicas on another node.
+add_test(NAME sim_data_first_writes_on_two_nodes COMMAND skep_sim_data 575667789990)
 skep_sim_test(sim_deploys 500 50 skep_sim_deploys)
 skep_sim_test(sim_updates 2000 50 skep_sim_updates)
 # Regression: a stop-first update followed by a start-first one put two replicas on a node limited to one.

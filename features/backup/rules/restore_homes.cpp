@@ -10,9 +10,11 @@
 #include "core/base/text.hpp"
 #include "core/data/owners.hpp"
 #include "core/orchestrator/restart.hpp"
+#include "core/rules/constraint.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/mounts.hpp"
 #include "core/rules/project_folders.hpp"
+#include "core/rules/ties.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::backup {
@@ -65,6 +67,20 @@ bool is_claimed_on(const store::View& view, model::NodeId node, const std::strin
   return std::ranges::any_of(
       view.tagged<model::VolumeClaim>(store::claim_tag(volume)),
       [&](const data::ClaimRow& claim) { return data::place_of(view, *claim).node == node; });
+}
+
+// Whether the two services are to see the same files under `name` (core/rules/ties.hpp).
+bool would_share(const store::View& view, const model::ServiceSpec& one,
+                 const model::ServiceSpec& other, const std::string& name) {
+  const auto is_tied = [&](const model::ServiceSpec& spec) {
+    return std::ranges::any_of(model::ties_of(spec), [&](const model::Tie& tie) {
+      return tie.is_data() && tie.name == name;
+    });
+  };
+  return is_tied(one) && is_tied(other) && view.first<model::Node>([&](const model::Node& node) {
+    return model::satisfies_constraints(node, one.task) &&
+           model::satisfies_constraints(node, other.task);
+  });
 }
 
 }  // namespace
@@ -211,15 +227,15 @@ Home Homes::find(const Item& item) const {
   return home;
 }
 
-std::string Homes::second_writer(const model::ServiceSpec& spec,
-                                 const std::set<model::NodeId>& nodes) const {
+std::string Homes::rival_of(const model::ServiceSpec& spec,
+                            const std::set<model::NodeId>& nodes) const {
   const store::View& view = restore_.view;
   const std::vector<std::string> binds = model::data_binds(spec.task, spec.labels);
   for (const auto& [name, mount] : mounts_by_name(spec)) {
     const auto found = newcomers_.find(name);
-    if (found == newcomers_.end() || mount.read_only ||
-        (!mount.is_volume() && std::ranges::count(binds, mount.source) == 0))
-      continue;
+    if (found == newcomers_.end()) continue;
+    const bool writes =
+        !mount.read_only && (mount.is_volume() || std::ranges::count(binds, mount.source) > 0);
     for (const Newcomer& other : found->second) {
       std::vector<data::DataRow> rows = data::mounted_by(view, other.spec->name);
       std::erase_if(rows, [&](const data::DataRow& row) {
@@ -234,11 +250,21 @@ std::string Homes::second_writer(const model::ServiceSpec& spec,
         return stays && !nodes.empty() && !nodes.contains(row->node) && !row->shared &&
                !store::is_silent(view, row->node);
       };
-      if (other.mount.read_only || (!rows.empty() && std::ranges::all_of(rows, is_apart))) continue;
-      return fmt::format(
-          "service {0} writes to {1} now, and a second writer could corrupt that; to have {2} in "
-          "its place, remove {0} and repeat this command",
-          other.spec->name, mount.source, spec.name);
+      const auto is_elsewhere = [&](const data::DataRow& row) {
+        return !nodes.empty() && !nodes.contains(row->node) && !row->shared &&
+               !data::claims_on(view, row->id).empty();
+      };
+      const std::string way_out =
+          fmt::format("; to have {} in its place, remove {} and repeat this command", spec.name,
+                      other.spec->name);
+      if (writes && !other.mount.read_only &&
+          (rows.empty() || !std::ranges::all_of(rows, is_apart)))
+        return fmt::format("service {} writes to {} now, and a second writer could corrupt that{}",
+                           other.spec->name, mount.source, way_out);
+      if (!rows.empty() && std::ranges::all_of(rows, is_elsewhere) &&
+          would_share(view, spec, *other.spec, name))
+        return fmt::format("service {} has other files under the name {} now, on {}{}",
+                           other.spec->name, mount.source, rows.front()->hostname, way_out);
     }
   }
   return "";

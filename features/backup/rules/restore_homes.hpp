@@ -49,11 +49,10 @@ class Homes {
 
   const Home& operator[](size_t entry) const { return homes_.at(entry); }
 
-  // Says why a service of the backup must not be created with `spec`: it would write to data to which
-  // another service has begun to write since. Otherwise "". Its replicas' data is on `nodes`; if there are
-  // none, they may run anywhere.
-  std::string second_writer(const model::ServiceSpec& spec,
-                            const std::set<model::NodeId>& nodes) const;
+  // Says why a service of the backup must not be created with `spec`, or else "": another service has since begun
+  // to write to its data, or to use other data under a name that they would share. Its replicas' data is on
+  // `nodes`; if there are none, they may run anywhere.
+  std::string rival_of(const model::ServiceSpec& spec, const std::set<model::NodeId>& nodes) const;
 
  private:
   // A present service that mounts a name which it didn't mount in the backup, or not for writing.

@@ -578,7 +578,7 @@ class RestorePlanner {
     for (const VolumeClaim& claim : plan_.claims) {
       if (claim.service == spec.name) nodes.insert(claim.place.node);
     }
-    if (obstacle.empty()) obstacle = homes_.second_writer(spec, nodes);
+    if (obstacle.empty()) obstacle = homes_.rival_of(spec, nodes);
     if (obstacle.empty()) return objects_.add_service(spec);
     plan_.claims.resize(claims_before);
     plan_.notes.resize(notes_before);

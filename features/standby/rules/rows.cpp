@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "core/data/changes.hpp"
+#include "core/data/owners.hpp"
 #include "core/orchestrator/restart.hpp"
 #include "core/scheduler/groups.hpp"
 #include "core/store/volumes.hpp"
@@ -62,7 +63,12 @@ struct Members {
       if (is_one_off(*member.spec)) continue;
       add_service(*member.spec, 1);
       for (const auto& record : view.tagged<Data>(store::mounted_by_tag(name))) {
-        if (record->node == node) queue.push_back(record->name);
+        // A volume that the member has left leads back to no member, so its own set would differ from this one.
+        const auto is_mounted = [&](const model::ServiceMount& mount) {
+          return mount.service == member.spec->name && data::is_still_mounted(view, mount);
+        };
+        if (record->node == node && std::ranges::any_of(record->mounts, is_mounted))
+          queue.push_back(record->name);
       }
     }
   }

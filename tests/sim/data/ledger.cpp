@@ -152,7 +152,7 @@ void Ledger::check_found(const Machines::Container& container, const model::Moun
                          const Place& place) {
   const std::optional<Use> use = use_of(container, mount, place);
   const auto promise = use ? promised_.find(*use) : promised_.end();
-  if (promise == promised_.end()) return;
+  if (promise == promised_.end() || forked_.contains(place.name)) return;
   const Tokens& found = machines_.disks.at(place);
   if (std::ranges::includes(found, promise->second.tokens)) return;
   check(false,
@@ -216,6 +216,18 @@ void Ledger::check_start(const model::Task& task, const model::Mount& mount, con
   }
 }
 
+// compose.md#volumes-and-binds: a task that is or was cut off may write first to its folder, after the managers have
+// let others start with a new one. If those write too, the folder has two copies.
+void Ledger::follow_first_write(const Machines::Container& container, const Place& place) {
+  for (const auto& [other, time] : written_unheard_) {
+    if (other.name == place.name && other.node != place.node &&
+        container.task.meta.created_at <= time)
+      forked_.insert(place.name);
+  }
+  if (!is_heard(container) || abandoned_.contains({container.task.id, place}))
+    written_unheard_[place] = machines_.world().now();
+}
+
 void Ledger::follow_write(const model::Task& task, const model::Mount& mount, const Place& place) {
   const Machines::Container& container = machines_.containers.at(task.id);
   const Tokens& tokens = machines_.disks.at(place);
@@ -223,6 +235,7 @@ void Ledger::follow_write(const model::Task& task, const model::Mount& mount, co
   stacks_with_data_.insert(container.spec->owner);
   machines_.trace(fmt::format("  {} writes {} to {}", model::task_name(task), *tokens.rbegin(),
                               text_of(place)));
+  if (model::is_observed(mount) && tokens.size() == 1) follow_first_write(container, place);
   if (doomed_.contains({task.id, place})) given_up_.insert(*tokens.rbegin());
   if (abandoned_.contains({task.id, place}) && !is_heard(container)) return;
   subtract(given_up_, tokens);
@@ -340,6 +353,8 @@ void Ledger::follow_leaving(model::NodeId node) {
 }
 
 void Ledger::follow_new_cluster() {
+  written_unheard_.clear();
+  forked_.clear();
   promised_.clear();
   kept_.clear();
   owed_.clear();

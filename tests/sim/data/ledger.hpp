@@ -101,6 +101,7 @@ class Ledger {
   void check_start(const model::Task& task, const model::Mount& mount, const Place& place);
   void check_writers(const Machines::Container& container, const Place& place);
   void check_overwrite(const Place& place);
+  void follow_first_write(const Machines::Container& container, const Place& place);
   void follow_write(const model::Task& task, const model::Mount& mount, const Place& place);
   bool keeps_other_node(const Use& use, const Place& home) const;
   void follow_restore(size_t backup, const std::map<size_t, Place>& filled,
@@ -119,7 +120,9 @@ class Ledger {
   Tokens given_up_;               // that skep may delete
   // Containers whose replica has left them, or may have. Nothing is promised about what they still write.
   std::set<std::pair<model::TaskId, Place>> abandoned_;
-  std::set<std::pair<model::TaskId, Place>> doomed_;    // their volume is to be removed
+  std::set<std::pair<model::TaskId, Place>> doomed_;  // their volume is to be removed
+  std::map<Place, model::WallTime> written_unheard_;  // folders whose first writer was cut off
+  std::set<std::string> forked_;  // the names of those that have two copies since
   std::vector<std::vector<std::vector<Use>>> holders_;  // for each backup, of each entry
   std::map<std::string, std::string> main_services_;    // by stack
   std::set<std::string> stacks_with_data_;
