@@ -23,8 +23,8 @@ struct WaitOptions {
   bool detach = false, quiet = false, dry_run = false;
   std::optional<int64_t> timeout_ns;
 
-  void declare(const Command& command) {
-    command.flag("-d,--detach", detach, "Don't wait for the tasks");
+  void declare(const Command& command, const char* detach_help = "Don't wait for the tasks") {
+    command.flag("-d,--detach", detach, detach_help);
     command.flag("-q,--quiet", quiet, "Don't show the progress");
     command.duration("--timeout", timeout_ns, "How long to wait; 0 for no limit (default 10m)");
   }

@@ -533,7 +533,7 @@ void add_deploy(const Command& group, const Daemon& daemon) {
   command.alias("up");
   DeployOptions& options = command.own<DeployOptions>();
   options.project.declare(command);
-  options.wait.declare(command);
+  options.wait.declare(command, "Don't wait for the tasks, and don't roll back");
   command.flag("--dry-run", options.wait.dry_run, "Only show what would change");
   command.flag("--prune", options.prune, "Remove the services that aren't in the file");
   command.list("--refill", options.refill, "list",

@@ -65,6 +65,10 @@ std::vector<std::string> probe_argv(const HealthCheck& check, std::vector<std::s
   return shell;
 }
 
+Nanoseconds start_time(const HealthCheck& check) {
+  return check.start_period + std::min(check.retries, kTimeMax / check.interval) * check.interval;
+}
+
 Nanoseconds pause_before_probe(const HealthCheck& check, const State& state, Nanoseconds age) {
   return in_start_period(check, state, age) ? check.start_interval : check.interval;
 }

@@ -57,6 +57,10 @@ std::optional<model::HealthCheck> effective_check(const std::optional<model::Hea
 std::vector<std::string> probe_argv(const model::HealthCheck& check,
                                     std::vector<std::string> shell);
 
+// About how long after its start a container is unhealthy if no probe passes.
+// Requires: `check` comes from effective_check().
+model::Nanoseconds start_time(const model::HealthCheck& check);
+
 // The pause before the next probe. `age` is the time since the container started.
 model::Nanoseconds pause_before_probe(const model::HealthCheck& check, const State& state,
                                       model::Nanoseconds age);

@@ -24,8 +24,9 @@ const ServiceSpec* good_spec(const Stack& stack, size_t index, const std::string
   const model::StackRevision& revision = *stack.revisions[index];
   const ServiceSpec* spec = revision.spec_of(service);
   if (!spec || spec->settings.is_stopped) return nullptr;
-  const bool was_undone =
-      index + 1 < stack.revisions.size() && stack.revisions[index + 1]->rollback_to != 0;
+  const bool was_undone = index + 1 < stack.revisions.size() &&
+                          stack.revisions[index + 1]->number == revision.number + 1 &&
+                          stack.revisions[index + 1]->rollback_to != 0;
   const bool is_good = revision.deploy.outcome == Outcome::unjudged
                            ? !was_undone
                            : revision.deploy.outcome == Outcome::good &&

@@ -175,12 +175,18 @@ size_t bytes_as_rows(const std::vector<Spec>& specs) {
 // 2, the result is 1. What `stack stop` and `stack start` have added is passed over, and so is a revision
 // that was never good, if there is a better one.
 uint64_t revision_before(const Stack& stack) {
-  uint64_t number = stack.newest();
-  for (auto next = stack.revisions.rbegin(); next != stack.revisions.rend(); ++next) {
-    if ((*next)->number == number && (*next)->rollback_to != 0) number = (*next)->rollback_to;
+  auto current = std::prev(stack.revisions.end());
+  while ((*current)->rollback_to != 0) {
+    // If the history no longer has the revision that it restored, the first with the same specs stands for that.
+    auto restored = std::ranges::find(stack.revisions.begin(), current, (*current)->rollback_to,
+                                      &model::StackRevision::number);
+    if (restored == current)
+      restored = std::ranges::find(stack.revisions.begin(), current, (*current)->services,
+                                   &model::StackRevision::services);
+    if (restored == current) break;
+    current = restored;
   }
-  const auto current = std::ranges::find(stack.revisions, number, &model::StackRevision::number);
-  if (current == stack.revisions.end()) return number - 1;
+  const uint64_t restored = (*current)->rollback_to;
   std::vector<model::ServiceSpec> started;
   std::ranges::transform((*current)->services, std::back_inserter(started), &as_started);
   const auto is_stopped = [](const model::ServiceSpec& spec) {
@@ -189,13 +195,14 @@ uint64_t revision_before(const Stack& stack) {
   using Outcome = model::Deploy::Outcome;
   uint64_t unproven = 0;
   for (auto next = std::make_reverse_iterator(current); next != stack.revisions.rend(); ++next) {
-    if (std::ranges::any_of((*next)->services, is_stopped) || (*next)->services == started)
+    if (std::ranges::any_of((*next)->services, is_stopped) || (*next)->services == started ||
+        (restored != 0 && (*next)->number > restored))
       continue;
     const Outcome outcome = (*next)->deploy.outcome;
     if (outcome == Outcome::good || outcome == Outcome::unjudged) return (*next)->number;
     if (unproven == 0 && outcome != Outcome::rolled_back) unproven = (*next)->number;
   }
-  return unproven != 0 ? unproven : stack.revisions.front()->number - 1;
+  return unproven;
 }
 
 // Whether another service of the stack has a different upload in one of the folders of `spec`. That

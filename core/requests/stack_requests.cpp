@@ -33,15 +33,22 @@ store::Draft scratch_on(const store::View& view) {
   return store::Draft(view);
 }
 
-// Erases the oldest revision that isn't the way back from a failure, and the config and secret versions that no
-// other revision uses.
+// Erases the oldest revision that is no way back, and the config and secret versions that no other revision uses.
+// A failed deploy adds two revisions, so by age alone a few of those would push all releases out.
 void drop_oldest(store::Draft& draft, Stack stack) {
-  const auto is_good = [](const auto& one) { return one->deploy.outcome == Outcome::good; };
-  const auto last_good = std::find_if(stack.revisions.rbegin(), stack.revisions.rend(), is_good);
-  const auto oldest = std::ranges::find_if(stack.revisions, [&](const auto& one) {
-    return one->number != stack.revisions.back()->deploy.base &&
-           (last_good == stack.revisions.rend() || one != *last_good);
-  });
+  constexpr size_t kReleasesKept = kStackRevisionsMax / 2;
+  std::set<uint64_t> kept = {stack.revisions.back()->deploy.base};
+  size_t good = 0, releases = 0;
+  for (auto next = stack.revisions.rbegin(); next != stack.revisions.rend(); ++next) {
+    const model::StackRevision& one = **next;
+    if (one.deploy.outcome != Outcome::good && one.deploy.outcome != Outcome::unjudged) continue;
+    const auto is_stopped = [](const model::ServiceSpec& spec) { return spec.settings.is_stopped; };
+    const bool is_release = one.rollback_to == 0 && std::ranges::none_of(one.services, is_stopped);
+    const bool is_last_good = one.deploy.outcome == Outcome::good && ++good == 1;
+    if ((is_release && ++releases <= kReleasesKept) || is_last_good) kept.insert(one.number);
+  }
+  const auto oldest = std::ranges::find_if(
+      stack.revisions, [&](const auto& one) { return !kept.contains(one->number); });
   std::rotate(stack.revisions.begin(), oldest, oldest + 1);
   draft.erase(stack.revisions.front()->id);
   model::each_file_type([&]<class File>() {

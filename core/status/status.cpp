@@ -237,7 +237,16 @@ class Assessment {
            "new features are held back until `skep machine upgrade` has run to its end, or until "
            "`skep swarm update --hold-feature-level=false`"});
     }
-    return (rolling ? std::to_string(rolling) : "none") + " in progress" +
+    std::set<std::string> stacks;
+    view_.each<model::StackRevision>([&](const store::Row<model::StackRevision>& revision) {
+      if (revision->deploy.outcome == model::Deploy::Outcome::running)
+        stacks.insert(revision->stack);
+    });
+    const std::string deploys = "deploying " + model::join({stacks.begin(), stacks.end()}, ", ");
+    const std::string rollouts = (rolling ? std::to_string(rolling) : "none") + " in progress";
+    return (stacks.empty() ? rollouts
+            : rolling      ? rollouts + "; " + deploys
+                           : deploys) +
            (troubled ? fmt::format("; {} with a problem", troubled) : "");
   }
 

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "core/base/printable.hpp"
+#include "core/health/health.hpp"
 #include "core/model/stack.hpp"
 #include "core/orchestrator/modes.hpp"
 #include "core/orchestrator/restart.hpp"
@@ -16,6 +17,7 @@
 #include "core/store/passwords.hpp"
 #include "core/store/volumes.hpp"
 #include "core/update/match.hpp"
+#include "core/update/rollback.hpp"
 #include "core/update/slot_update.hpp"
 
 namespace skep::update {
@@ -30,6 +32,8 @@ constexpr uint64_t kSlotFailuresMax = 3;
 constexpr std::chrono::seconds kUnplacedMax{30};
 // For a task that listened before its ports were moved. Any other may still be starting.
 constexpr std::chrono::seconds kClosedPortMax{10};
+// Many files have checks that are too strict for a start, because Compose lets a container recover.
+constexpr model::Nanoseconds kStartTimeMin = std::chrono::minutes(1);
 constexpr size_t kSlotsExaminedMax = 32;
 
 bool has_failed(const Task& task) {
@@ -221,6 +225,22 @@ class Judge::Reading {
     return text;
   }
 
+  // A node lets a task start for as long as it takes (model::kStartupLabel). If the replica ran before and is down
+  // meanwhile, this is when its check would have called it unhealthy; else zero. A new image may be converting its
+  // data, and wouldn't be taken back anyway. Only the node knows an image's own check.
+  model::WallTime end_of_start(const SlotFacts& slot) const {
+    const model::TaskStatus& status = slot.next->status;
+    if (!status.conditions.has(ConditionKind::probe_failed) || slot.has_old || !watch_.is_changed ||
+        watch_.was_broken || judge_.terms_.is_rollback ||
+        !model::starts_as_in_compose(spec_->labels))
+      return {};
+    const auto check = health::effective_check(spec_->task.container.health_check, std::nullopt);
+    const auto before = view_.spec({service_.id, service_.previous_spec_version});
+    if (!check || !before || converting_spec(view_, service_, *before)) return {};
+    return std::max(status.applied_at, judge_.terms_.since) +
+           std::max(health::start_time(*check), kStartTimeMin);
+  }
+
   // When a slot that can't get better by waiting counts as failed; zero: never.
   model::WallTime limit_of(const SlotFacts& slot) const {
     if (!slot.next || slot.failures > 0) return {};
@@ -232,7 +252,7 @@ class Judge::Reading {
     const bool has_wrong_port = is_closed(*slot.next) && watch_.is_changed &&
                                 !(terms.restarts_any && has_sidecars(view_, service_)) &&
                                 status.applied_at < terms.since && !status.listening_ports.empty();
-    return has_wrong_port ? terms.since + kClosedPortMax : model::WallTime();
+    return has_wrong_port ? terms.since + kClosedPortMax : end_of_start(slot);
   }
 
   uint64_t slots_wanted() const {
@@ -279,7 +299,9 @@ class Judge::Reading {
       result.task = task->id;
     result.changes_at = limit_of(*slot);
     const bool is_late = result.changes_at && result.changes_at <= now_;
-    return is_late ? Standing{State::failed, what, result.task} : result;
+    if (!is_late) return result;
+    const char* advice = " (if it needs longer to start, raise its check's start_period)";
+    return {State::failed, what + (end_of_start(*slot) ? advice : ""), result.task};
   }
 
   Standing settled(const std::string& counts) const {

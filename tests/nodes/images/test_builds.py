@@ -152,6 +152,7 @@ def test_a_built_image_belongs_to_its_stack_and_is_built_once(relay):
         return "{a: {build: ., image: shop-app, environment: {A: %s}}, b: {build: ., image: shop-worker}}" % word
 
     project = Project(relay, "shop", services(1), "buildah")
+    assert "warning" not in project.deploy("--builder=buildah", "--dry-run").lower()
     builds = project.deploy("--builder=buildah").count("with buildah")
     (project.folder / "text").write_text("a branch")
     project.deploy("--builder=buildah", "staging")

@@ -319,6 +319,7 @@ def test_a_file_is_deployed_changed_and_rolled_back(page):
     assert "blog_spare" in node1.skep(page.text(".command code").removeprefix("skep "), "--dry-run")
     confirm(page, "Roll back to 1")
     page.sees("4 rollback to 1")
+    page.sees("superseded")
     assert spec("blog_app") == first and "blog_spare" in node1.skep("service ls")
     page.go("events")
     page.sees("rolled back stack blog")

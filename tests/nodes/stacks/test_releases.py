@@ -141,6 +141,24 @@ def test_an_export_has_digests_and_a_preview_turns_schedules_and_standbys_off(pr
     assert "Nothing to change" in node1.skep("stack deploy -c -", project.name, input=exported)
 
 
+@pytest.mark.endurance
+def test_an_update_counts_the_old_tasks_that_serve_and_shows_in_the_status(project):
+    project.service("web", deploy={"replicas": 2, "update_config": {"order": "start-first", "monitor": "100ms"}})
+    project.deploy()
+    project.services["web"]["healthcheck"] = {"test": "false", "interval": "1s"}
+    project.deploy("--timeout 2s", fails="in time: 2/2 serving, 0 new")
+    project.deploy("--detach")
+    assert node1.skep("status", check=False) == Matching(f"^updates .*deploying {project.name}(;|$)")
+
+
+@pytest.mark.endurance
+def test_a_rollback_warns_of_no_job_that_only_a_schedule_runs(project):
+    for command in "true", "echo":
+        project.service("nightly", command=command, labels={"skep.schedule": "@yearly"})
+        project.deploy()
+    assert "warning" not in node1.skep("stack rollback", project.name, stderr=STDOUT)
+
+
 def test_a_hostname_leads_to_the_service_after_an_update(project):
     project.service("api", command=serving("one"), hostname="backend", expose=[80])
     project.service("proxy")

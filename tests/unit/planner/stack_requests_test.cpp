@@ -138,6 +138,58 @@ TEST_CASE_METHOD(StackWorld,
   CHECK(store().by_name<model::Secret>("app_key-v4"));
 }
 
+TEST_CASE_METHOD(StackWorld, "failed deploys don't push the releases out of the history") {
+  file.goes_back = true;
+  for (const char* image : {"web:1", "web:2"}) {
+    web().task.container.image = image;
+    REQUIRE(deploy() == "");
+  }
+  web().task.placement.emplace().constraints = {"node.hostname==nowhere"};
+  for (size_t attempt = 0; attempt < requests::kStackRevisionsMax; ++attempt) {
+    REQUIRE(deploy() == "");
+    settle();
+    REQUIRE(stack().revisions.back()->rollback_to != 0);
+  }
+  CHECK(stack().revisions.size() == requests::kStackRevisionsMax);
+  REQUIRE(roll_back() == "");
+  CHECK(stored("app_web").task.container.image == "web:1");
+  CHECK(roll_back() == "stack app has no earlier revision");
+}
+
+TEST_CASE_METHOD(StackWorld,
+                 "a replica that is down with a failing check doesn't wait for the timeout") {
+  using namespace std::chrono_literals;
+  file.goes_back = true;
+  db().labels[model::kStartupLabel] = "compose";
+  db().task.container.mounts = {{.source = "data", .target = "/data"}};
+  db().task.container.health_check = {.test = {"CMD", "ready"}, .start_period = 100s};
+  REQUIRE(deploy() == "");
+  const bool may_convert = GENERATE(false, true);
+  (may_convert ? db().task.container.image : db().task.container.hostname) = "other";
+  REQUIRE(ask(requests::change_stack, planned(), ids()));
+  const auto act = [&](const model::Task& task) {
+    using model::TaskState;
+    if (task.ended()) return;
+    if (!task.wanted()) return report(task, TaskState::shutdown);
+    if (task.spec_version == 1) return;
+    if (task.desired == TaskState::ready) return report(task, TaskState::ready);
+    model::TaskStatus status{.state = TaskState::starting, .container = model::ContainerStatus()};
+    status.conditions.set({model::ConditionKind::probe_failed, "not ready"});
+    report_status(task, status);
+  };
+  const auto deploy_after = [&](std::chrono::seconds time) {
+    for (; time > 0s; time -= 1s, pass(1s)) {
+      for (const auto& task : tasks(service("app_db").id)) act(*task);
+    }
+    return stack().revisions.at(1)->deploy;
+  };
+  CHECK(deploy_after(185s).why == "");  // its start period, and three checks
+  CHECK(deploy_after(15s).why == (may_convert
+                                      ? ""
+                                      : "app_db has failed: not ready (if it needs longer to "
+                                        "start, raise its check's start_period)"));
+}
+
 TEST_CASE_METHOD(StackWorld, "a rollback undoes additions, removals and a change of mode") {
   REQUIRE(deploy() == "");
   CHECK(roll_back() == "stack app has no earlier revision");
