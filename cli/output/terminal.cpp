@@ -160,6 +160,7 @@ void TerminalRows::draw(const std::string& name, const std::string& text) {
 }
 
 void say(const std::string& line, FILE* to) {
+  if (to != stdout) std::fflush(stdout);  // both may lead to one log
   std::fprintf(to, "%s\n", model::printable(line).c_str());
   std::fflush(to);
 }

@@ -94,6 +94,12 @@ void print_field(const Json& field) {
   }
 }
 
+std::string restore_advice(const std::string& stack, const std::string& backup) {
+  return fmt::format(
+      "for the data from before, run `skep backup restore --stack {} --backup {} --replace`", stack,
+      backup);
+}
+
 // Sends one command's requests for a stack, and watches their effect.
 class StackClient {
  public:
@@ -293,11 +299,7 @@ class StackClient {
               " stays on its new image, which may have converted its data (`skep stack rollback "
               "--to " +
               std::to_string(failed.base) + "` takes that back too)";
-    if (!failed.backup.empty())
-      text += fmt::format(
-          "; for the data from before, run `skep backup restore --stack {} "
-          "--backup {} --replace`",
-          name_, failed.backup);
+    if (!failed.backup.empty()) text += "; " + restore_advice(name_, failed.backup);
     return fail(ErrorKind::conflict, text);
   }
 
@@ -702,8 +704,10 @@ Result<int> list_revisions(const ListingOptions& listing, const FoundStack& stac
                           {"MESSAGE", "Message"}},
                          rows, listing));
   for (const Json& row : listing.format ? std::vector<Json>() : rows) {
-    if (const std::string why = text_at(row, "/Why"); !why.empty())
-      say("Revision " + text_at(row, "/Revision") + ": " + model::printable(why), stderr);
+    std::string text = model::printable(text_at(row, "/Why"));
+    if (const std::string backup = text_at(row, "/Backup"); !backup.empty())
+      model::append_item(text, "; ", restore_advice(stack.name, backup));
+    if (!text.empty()) say("Revision " + text_at(row, "/Revision") + ": " + text, stderr);
   }
   return 0;
 }

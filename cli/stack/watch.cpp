@@ -81,7 +81,7 @@ class Watcher {
       shown_.insert(name);
       step.lines.push_back({name, model::printable(text_at(service, "/Text")), {}});
       if (is_up || is_awaited(service)) continue;
-      step.lines.back().text += " (as before; not waited for)";
+      step.lines.back().text += " (not waited for)";
       result.passed_over.push_back(name);
     }
   }

@@ -246,7 +246,8 @@ class Steps {
       if (std::ranges::count(all, row->name) == 0 ||
           std::ranges::count(operation_.data, row->id) > 0)
         continue;
-      // The person who has named an heir takes its files for the lost data.
+      // The person who has named an heir takes its files for the lost data, if replicas wait for that.
+      if (row->heir == operation_.node && claims_on(draft_, row->id).empty()) continue;
       if (const DataRow moving = at(draft_, operation_.node, row->name)) {
         redirect(draft_, row->id, moving->id);
         data::give_up(draft_, row->id);

@@ -390,7 +390,14 @@ void trim_history(store::Draft& draft, model::ServiceId service, model::Slot slo
   });
   if (first != over.rend() && first != over.rbegin() && (*first)->is_first_failure)
     std::rotate(first.base() - 1, first.base(), over.end() - 1);
+  // A rollback knows by this task that it need not repeat the work (core/update/rollback.hpp).
+  const auto done = std::find_if(over.rbegin(), over.rend(), [&](const store::Row<Task>& task) {
+    return task->status.state == TaskState::complete &&
+           policy_of(draft, *task).condition != RestartCondition::any;
+  });
+  const store::Row<model::Service> owner = draft.service(service);
   for (size_t i = 0; i + static_cast<size_t>(keep) < over.size(); ++i) {
+    if (done != over.rend() && *done == over[i] && owner && !owner->job) continue;
     if (may_erase(draft, *over[i]) && !completes_slot(draft, *over[i])) draft.erase(over[i]->id);
   }
 }

@@ -15,7 +15,6 @@
 
 #include "core/planner/module.hpp"
 #include "core/rules/local_volumes.hpp"
-#include "core/rules/networks.hpp"
 #include "core/rules/serving.hpp"
 #include "core/store/releases.hpp"
 #include "core/update/match.hpp"
@@ -33,6 +32,12 @@ using Judges = std::map<model::ServiceId, update::Judge>;
 // A rollback that removes the failed task waits this long, so that a client can fetch its log.
 constexpr std::chrono::seconds kLogWait{3};
 constexpr size_t kWhyBytesMax = 1024;
+
+// The label counts as it is now, since a person may add it after the deploy.
+model::Nanoseconds rollback_window(const store::View& view, const std::string& name) {
+  const store::Row<model::Service> service = view.service_by_name(name);
+  return service ? view.spec_of(*service)->settings.rollback_within : model::Nanoseconds();
+}
 
 // One look at a stack's newest revision.
 class Verdict {
@@ -59,7 +64,8 @@ class Verdict {
       const store::Row<model::Service> service = draft_.service_by_name(watch.service);
       budget.set_weight(draft_.weight_max(service->id));
       const auto standing = judges[service->id].judge(
-          draft_, *service, watch, requests::terms_of(revision_, now_), now_, budget);
+          draft_, *service, watch, requests::terms_of(draft_, revision_, *service, now_), now_,
+          budget);
       if (!standing) return false;
       seen_.push_back({&watch, service, *standing});
     }
@@ -86,7 +92,7 @@ class Verdict {
 
   // When a late failure of this service no longer leads back; zero if it never does.
   WallTime end_of_trial(const model::Watch& watch) const {
-    const model::Nanoseconds window = revision_.spec_of(watch.service)->settings.rollback_within;
+    const model::Nanoseconds window = rollback_window(draft_, watch.service);
     const bool may_go_back = deploy_.base != 0 && revision_.rollback_to == 0 && watch.is_changed;
     return may_go_back && now_ < deploy_.begun_at + window ? deploy_.begun_at + window : WallTime();
   }
@@ -126,19 +132,14 @@ class Verdict {
     return found == all.end() ? nullptr : &*found;
   }
 
-  store::Row<model::StackRevision> base() const {
-    const auto all = draft_.tagged<model::StackRevision>(store::stack_tag(revision_.stack));
-    const auto found = std::ranges::find(all, deploy_.base, &model::StackRevision::number);
-    return found == all.end() ? nullptr : *found;
-  }
-
   // Why a late failure may not be this deploy's fault, or a rollback may do harm; else "".
   std::string doubt_about(const Seen& culprit) const {
     if (const auto node = draft_.first<model::Node>([](const model::Node& one) {
           return one.is_down() && !one.is_drained() && !one.has_left();
         }))
       return node->shown_name() + " is down";
-    const store::Row<model::StackRevision> before = base();
+    const store::Row<model::StackRevision> before =
+        store::revision_of(draft_, revision_.stack, deploy_.base);
     for (const Seen& other : seen_) {
       const std::string& name = other.service->name;
       if (!other.watch->is_changed &&
@@ -166,22 +167,9 @@ class Verdict {
         deploy_.why = one.service->name + what + "; it stays, because " + doubt;
         return draft_.put(revision_);
       }
-      consenting_ = one.service->name;
+      is_late_ = true;
       return blame(one, what);
     }
-  }
-
-  // Whether the service is new, and publishes a port that was published before. Its tasks had no predecessors.
-  bool took_over_port(const Seen& one) const {
-    const store::Row<model::StackRevision> before = base();
-    if (!before || !one.watch->is_changed || one.service->previous_spec_version != 0) return false;
-    return std::ranges::any_of(before->services, [&](const model::ServiceSpec& former) {
-      return std::ranges::any_of(model::ingress_ports_of(former),
-                                 [&](const model::PortConfig& port) {
-                                   return std::ranges::count(one.service->ports, port.on_node(),
-                                                             &model::PortConfig::on_node) > 0;
-                                 });
-    });
   }
 
   void weigh() {
@@ -191,8 +179,6 @@ class Verdict {
       const Standing& standing = one.standing;
       if (standing.state == Standing::State::failed)
         return blame(one, " has failed: " + standing.text);
-      if (standing.state == Standing::State::up && standing.is_deaf && took_over_port(one))
-        return blame(one, " has failed: it doesn't listen on the port that it has taken over");
       if (standing.state == Standing::State::up || (standing.is_held_up && !one.watch->is_changed))
         continue;
       look_at(standing.changes_at);
@@ -242,7 +228,8 @@ class Verdict {
                             std::ranges::count(undo.removed, service->name) > 0);
   }
 
-  void stay(const std::string& because) {
+  void stay(const std::string& because, std::vector<std::string> kept = {}) {
+    deploy_.kept = std::move(kept);
     if (!because.empty()) deploy_.why += "; nothing was rolled back, because " + because;
     end_as(Outcome::failed);
   }
@@ -260,7 +247,7 @@ class Verdict {
 
   void conclude() {
     const model::ServiceSpec& spec = *revision_.spec_of(deploy_.culprit);
-    if (consenting_.empty()) {
+    if (!is_late_) {
       if (!deploy_.goes_back || deploy_.base == 0) return stay("");
       if (deploy_.watch_of(spec.name)->is_changed && model::names_failure_action(spec) &&
           spec.update->failure_action != model::UpdateFailureAction::rollback)
@@ -274,9 +261,11 @@ class Verdict {
       return draft_.put(revision_);
     }
     std::vector<std::string> kept;
-    const auto undo = requests::plan_undo(draft_, revision_.stack, consenting_, kept);
+    // The label says that the former version can work with the new one's data.
+    const bool consents = rollback_window(draft_, spec.name).count() > 0;
+    const auto undo = requests::plan_undo(draft_, revision_.stack, consents ? spec.name : "", kept);
     if (!undo) return stay(undo.error().message);
-    if (consenting_.empty() && loses_log(*undo) && now_ < deploy_.failed_at + kLogWait) {
+    if (!is_late_ && loses_log(*undo) && now_ < deploy_.failed_at + kLogWait) {
       look_at(deploy_.failed_at + kLogWait);
       return draft_.put(revision_);
     }
@@ -289,10 +278,10 @@ class Verdict {
       if (service && !model::is_automatic_rollback(*service)) one = *draft_.spec_of(*service);
     }
     scratch.put(revision_);
-    const Status done = requests::change_stack(scratch, *undo, ids_);
+    const Status done = requests::change_stack(scratch, *undo, ids_, now_);
     if (!done) return stay("that is refused: " + done.error().message);
     model::StackRevision back = *store::newest_revision(scratch, revision_.stack);
-    if (back.rollback_to == 0 || back.number == revision_.number) return stay("");
+    if (back.rollback_to == 0 || back.number == revision_.number) return stay("", deploy_.kept);
     hand_on(back.deploy);
     scratch.put(std::move(back));
     draft_.repeat_changes_of(scratch);
@@ -306,7 +295,7 @@ class Verdict {
   model::IdSource& ids_;
   const store::Row<model::Cluster> cluster_ = draft_.cluster();
   std::vector<Seen> seen_;
-  std::string consenting_;  // the service whose label skep.rollback-within asks for the rollback
+  bool is_late_ = false;  // the label skep.rollback-within asks for the rollback
   WallTime next_look_;
 };
 
@@ -318,14 +307,14 @@ class Deploys final : public Module {
 
   void start(const store::View& view) override {
     view.each<model::StackRevision>([&](const store::Row<model::StackRevision>& revision) {
-      if (may_need_verdict(*revision)) due_.defer(revision->stack);
+      if (may_need_verdict(view, *revision)) due_.defer(revision->stack);
     });
   }
 
-  void on_row(const store::View&, const store::RowChange& change) override {
+  void on_row(const store::View& view, const store::RowChange& change) override {
     const auto* revision = std::get_if<Change<model::StackRevision>>(&change);
     if (revision &&
-        (followed_.contains(revision->row().stack) || may_need_verdict(revision->row())))
+        (followed_.contains(revision->row().stack) || may_need_verdict(view, revision->row())))
       due_.insert(revision->row().stack);
   }
 
@@ -335,7 +324,13 @@ class Deploys final : public Module {
       wake_all();
   }
 
-  void on_service(const store::View&, const Change<model::Service>& change) override {
+  void on_service(const store::View& view, const Change<model::Service>& change) override {
+    const auto& [before, after] = change;
+    if (before && after && before->spec_version != after->spec_version) {
+      const store::Row<model::ServiceSpec> spec = view.spec_of(*after);
+      if (spec && spec->settings.rollback_within.count() > 0)
+        due_.insert(model::stack_name(spec->labels));
+    }
     const auto stack = stack_of_.find(change.row().id);
     if (stack != stack_of_.end()) due_.insert(stack->second);
   }
@@ -363,7 +358,7 @@ class Deploys final : public Module {
       Followed& followed = followed_[stack];
       bool is_done = true;
       followed.next_look = {};
-      if (revision && may_need_verdict(*revision)) {
+      if (revision && may_need_verdict(draft, *revision)) {
         Verdict verdict(draft, *revision, now, ids_);
         is_done = verdict.give(followed.judges, budget);
         if (is_done) followed.next_look = verdict.next_look();
@@ -389,13 +384,13 @@ class Deploys final : public Module {
     WallTime next_look;
   };
 
-  static bool may_need_verdict(const model::StackRevision& revision) {
-    const auto has_label = [](const model::ServiceSpec& spec) {
-      return spec.settings.rollback_within.count() > 0;
+  static bool may_need_verdict(const store::View& view, const model::StackRevision& revision) {
+    const auto has_label = [&](const model::Watch& watch) {
+      return rollback_window(view, watch.service).count() > 0;
     };
     return revision.deploy.outcome == Outcome::running ||
            (revision.deploy.outcome == Outcome::good && revision.deploy.base != 0 &&
-            std::ranges::any_of(revision.services, has_label));
+            std::ranges::any_of(revision.deploy.watched, has_label));
   }
 
   void wake_all() {

@@ -18,6 +18,8 @@ using Outcome = model::Deploy::Outcome;
 
 // A request runs on the leader's event loop, so it reads only this many slots of each service.
 constexpr size_t kSlotsReadMax = 64;
+// A service that has crashed this lately may only be between two crashes.
+constexpr std::chrono::minutes kCalmTime{1};
 
 // The spec of `service` in the stack's revision at `index`, if it has run well with that; else null.
 const ServiceSpec* good_spec(const Stack& stack, size_t index, const std::string& service) {
@@ -77,27 +79,57 @@ void keep_heirs(const store::View& view, const Stack& stack, model::StackRevisio
   }
 }
 
+// The container's ports to which `service` leads the published ports and sites that it has taken over from the revision
+// `before`. Its tasks have no predecessors that could show which of these answered.
+std::vector<uint16_t> taken_ports(const store::View& view, const model::StackRevision& before,
+                                  const model::Service& service, const model::Watch& watch) {
+  const ServiceSpec& spec = *view.spec_of(service);
+  const bool is_new = service.spec_version == 1;
+  std::set<uint16_t> ports;
+  for (const ServiceSpec& former : before.services) {
+    const bool is_same = former.name == spec.name;
+    const bool is_woken = is_same && former.settings.is_stopped && !watch.is_proven;
+    if (is_same && !is_new && !is_woken) continue;
+    for (const model::PortConfig& old : former.endpoint.value_or(model::EndpointSpec()).ports) {
+      for (const model::PortConfig& port : spec.endpoint.value_or(model::EndpointSpec()).ports) {
+        if (port.protocol == model::PortProtocol::tcp && port.published != 0 &&
+            port.on_node() == old.on_node())
+          ports.insert(port.target);
+      }
+    }
+    if (!model::required_ports(former.labels).empty() &&
+        (is_same || (is_new && !view.service_by_name(former.name))))
+      ports.merge(model::required_ports(spec.labels));
+  }
+  return {ports.begin(), ports.end()};
+}
+
 }  // namespace
 
-std::set<std::string> services_up(const store::View& view, const Stack& stack) {
-  constexpr model::WallTime kNever{INT64_MAX / 2};
+std::set<std::string> services_up(const store::View& view, const Stack& stack,
+                                  model::WallTime now) {
   std::set<std::string> up;
   for (const auto& [name, service] : stack.services) {
-    const auto standing =
-        update::standing_of(view, *service, {.is_proven = true}, {kNever}, {}, kSlotsReadMax);
-    if (standing ? standing->state == update::Standing::State::up
+    const auto standing = update::standing_of(view, *service, {.is_proven = true},
+                                              {now + -kCalmTime}, now, kSlotsReadMax);
+    if (standing ? standing->state == update::Standing::State::up && !standing->has_crashed
                  : model::has_reached_spec(*service))
       up.insert(name);
   }
   return up;
 }
 
-std::vector<std::string> finished_among(const store::View& view,
-                                        const std::vector<std::string>& names) {
+std::vector<std::string> finished_among(const store::View& view, const Stack& stack,
+                                        const model::StackChange& change) {
   std::vector<std::string> finished;
-  for (const std::string& name : names) {
-    const store::Row<model::Service> service = view.service_by_name(name);
-    if (!service || service->job) continue;
+  if (!stack.revisions.empty() && stack.revisions.back()->deploy.outcome == Outcome::running)
+    finished = stack.revisions.back()->deploy.kept;
+  for (const auto& [name, service] : stack.services) {
+    const auto next = std::ranges::find(change.services, name, &ServiceSpec::name);
+    const bool goes = next == change.services.end()
+                          ? std::ranges::count(change.removed, name) > 0
+                          : next->mode.index() != view.spec_of(*service)->mode.index();
+    if (!goes || service->job) continue;
     const auto standing =
         update::standing_of(view, *service, {.is_proven = true}, {}, {}, kSlotsReadMax);
     if (standing && standing->has_finished) finished.push_back(name);
@@ -139,10 +171,15 @@ model::Deploy begin_deploy(const store::View& view, const Stack& before, const S
   return deploy;
 }
 
-update::Terms terms_of(const model::StackRevision& revision, model::WallTime now) {
+update::Terms terms_of(const store::View& view, const model::StackRevision& revision,
+                       const model::Service& service, model::WallTime now) {
   const model::Deploy& deploy = revision.deploy;
-  return {deploy.begun_at ? deploy.begun_at : now, revision.rollback_to != 0,
-          std::ranges::any_of(deploy.watched, &model::Watch::restarts)};
+  update::Terms terms{deploy.begun_at ? deploy.begun_at : now, revision.rollback_to != 0,
+                      std::ranges::any_of(deploy.watched, &model::Watch::restarts)};
+  const model::Watch& watch = *deploy.watch_of(service.name);
+  const auto base = store::revision_of(view, revision.stack, deploy.base);
+  if (base && watch.is_changed) terms.taken_ports = taken_ports(view, *base, service, watch);
+  return terms;
 }
 
 Result<model::StackChange> plan_undo(const store::View& view, const std::string& name,
@@ -187,7 +224,9 @@ Result<model::StackChange> plan_undo(const store::View& view, const std::string&
   }
   keep_heirs(view, stack, target, kept);
   std::erase_if(target.services, [&](const ServiceSpec& spec) {
-    return !stack.services.contains(spec.name) &&
+    const auto present = stack.services.find(spec.name);
+    return (present == stack.services.end() ||
+            view.spec_of(*present->second)->mode.index() != spec.mode.index()) &&
            std::ranges::count(failed.deploy.kept, spec.name) > 0;
   });
   model::StackChange change = plan_return(view, stack, target);

@@ -18,21 +18,23 @@
 
 namespace skep::requests {
 
-// The stack's services that are up. A very large one counts as up if its last update has succeeded.
-std::set<std::string> services_up(const store::View& view, const Stack& stack);
+// The stack's services that are up, and haven't just crashed. A very large one counts as up if its last update has
+// succeeded.
+std::set<std::string> services_up(const store::View& view, const Stack& stack, model::WallTime now);
 
-// Those of these services that have done their work. If a deploy removes them, they begin its Deploy::kept, so that
-// its rollback leaves them out.
-std::vector<std::string> finished_among(const store::View& view,
-                                        const std::vector<std::string>& names);
+// The services that have done their work, and whose tasks can't show that any more, because `change` or a deploy that it
+// supersedes removes them or changes their mode. They begin its Deploy::kept, so that its rollback leaves them out.
+std::vector<std::string> finished_among(const store::View& view, const Stack& stack,
+                                        const model::StackChange& change);
 
 // The Deploy of the newest revision of `after`, to which `change` has led. `before` is the stack before
 // the change, and `up` names its services that were up then.
 model::Deploy begin_deploy(const store::View& view, const Stack& before, const Stack& after,
                            const std::set<std::string>& up, const model::StackChange& change);
 
-// What the deploy asks of its services. `now` stands in until the planner has seen it.
-update::Terms terms_of(const model::StackRevision& revision, model::WallTime now);
+// What the deploy asks of a service that it watches. `now` stands in until the planner has seen it.
+update::Terms terms_of(const store::View& view, const model::StackRevision& revision,
+                       const model::Service& service, model::WallTime now);
 
 // The rollback of the stack's newest revision, which has failed. The services that may have converted their
 // data keep their specs, and are added to `kept`, except for `consenting`. Errors: those of plan_rollback().

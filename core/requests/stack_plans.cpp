@@ -205,6 +205,19 @@ uint64_t revision_before(const Stack& stack) {
   return unproven;
 }
 
+// Whether the services differ from the newest revision at most in their numbers of replicas, which go into `scaled`.
+bool was_only_scaled(const store::View& view, const Stack& stack,
+                     std::map<std::string, model::Mode>& scaled) {
+  const auto is_same = [&](const auto& entry, model::ServiceSpec spec) {
+    const model::ServiceSpec& own = *view.spec_of(*entry.second);
+    if (own == spec || model::is_rollback(*entry.second)) return true;
+    scaled[spec.name] = spec.mode = own.mode;
+    spec.as_given = own.as_given;
+    return own == spec;
+  };
+  return std::ranges::equal(stack.services, stack.revisions.back()->services, is_same);
+}
+
 // Whether another service of the stack has a different upload in one of the folders of `spec`. That
 // service may have edited the folder under tasks that are still those of `spec`, as a migration does
 // that they were waiting for. Only a new task brings its own files back.
@@ -306,14 +319,21 @@ Result<model::StackChange> plan_rollback(const store::View& view, const std::str
   const Stack stack = read_stack(view, name);
   if (stack.services.empty())
     return fail(ErrorKind::not_found, "stack " + name + " not found; see `skep stack ls`");
+  std::map<std::string, model::Mode> scaled;
   if (to == 0 && !stack.revisions.empty())
-    to = was_edited(view, stack) ? stack.newest() : revision_before(stack);
+    to = was_only_scaled(view, stack, scaled) ? revision_before(stack) : stack.newest();
   if (to == 0) return fail(ErrorKind::precondition, "stack " + name + " has no earlier revision");
   const auto found = std::ranges::find(stack.revisions, to, &model::StackRevision::number);
   if (found == stack.revisions.end())
     return fail(ErrorKind::not_found,
                 fmt::format("stack {} has no revision {}; see `skep stack history`", name, to));
-  return plan_return(view, stack, **found);
+  model::StackRevision target = **found;
+  for (model::ServiceSpec& spec : target.services) {
+    const auto mode = scaled.find(spec.name);
+    if (to != stack.newest() && mode != scaled.end() && mode->second.index() == spec.mode.index())
+      spec.mode = mode->second;
+  }
+  return plan_return(view, stack, target);
 }
 
 model::StackChange plan_return(const store::View& view, Stack stack,

@@ -78,7 +78,7 @@ class StackSwitch {
   StackSwitch(store::Draft& draft, const model::StackChange& change, model::IdSource& ids)
       : draft_(draft), change_(change), ids_(ids), before_(read_stack(draft, change.stack)) {}
 
-  Status run() {
+  Status run(model::WallTime now) {
     if (before_.fingerprint != change_.base) {
       return fail(ErrorKind::conflict,
                   "stack " + change_.stack + " was changed in the meantime; try again");
@@ -93,8 +93,8 @@ class StackSwitch {
             "service " + name + " has a canary; first run `skep service promote` or `abort`");
     }
     const std::set<std::string> up =
-        judges_ ? services_up(draft_, before_) : std::set<std::string>();
-    finished_ = finished_among(draft_, change_.removed);
+        judges_ ? services_up(draft_, before_, now) : std::set<std::string>();
+    finished_ = finished_among(draft_, before_, change_);
     if (change_.rollback_to == 0 || before_.revisions.empty() || was_edited(draft_, before_))
       SKEP_TRY(record("", "changed outside a deploy"));
     const Stack recorded = note_what_runs(up);
@@ -389,16 +389,17 @@ class StackSwitch {
   const Stack before_;
   const bool judges_ =
       !change_.stack.empty() && draft_.cluster()->feature_level >= model::FeatureLevel::releases;
-  std::vector<std::string> finished_;  // of the services that it removes
+  std::vector<std::string> finished_;  // see finished_among()
   std::set<std::string> changing_;     // the existing services that have yet to get their new specs
   size_t template_steps_ = 0;
 };
 
 }  // namespace
 
-Status change_stack(store::Draft& draft, const model::StackChange& change, model::IdSource& ids) {
+Status change_stack(store::Draft& draft, const model::StackChange& change, model::IdSource& ids,
+                    model::WallTime now) {
   store::Draft scratch = scratch_on(draft);
-  SKEP_TRY(StackSwitch(scratch, change, ids).run());
+  SKEP_TRY(StackSwitch(scratch, change, ids).run(now));
   draft.repeat_changes_of(scratch);
   return {};
 }

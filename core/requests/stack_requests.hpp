@@ -81,7 +81,8 @@ model::ServiceSpec as_started(model::ServiceSpec spec);
 // `draft` is unchanged. A service whose spec stays the same is left alone, unless its last update
 // has failed or it is a failed job. Errors: conflict (the stack changed after `change` was
 // planned), too_large, and those of the individual requests.
-Status change_stack(store::Draft& draft, const model::StackChange& change, model::IdSource& ids);
+Status change_stack(store::Draft& draft, const model::StackChange& change, model::IdSource& ids,
+                    model::WallTime now);
 
 // Erases the revisions of a stack that has no service left, and the stored images that it owns.
 void forget_empty_stack(store::Draft& draft, const std::string& name);

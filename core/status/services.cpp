@@ -436,7 +436,8 @@ std::map<model::ServiceId, TaskCounts> count_tasks(const store::View& view) {
 
 void blame_revision(const model::StackRevision& revision, Problem& problem) {
   problem.what += fmt::format(" since revision {}", revision.number);
-  problem.command = "skep stack rollback " + revision.stack;
+  problem.command =
+      fmt::format("skep stack rollback {} --to {}", revision.stack, revision.deploy.base);
   if (!revision.deploy.why.empty()) model::append_item(problem.why, "; ", revision.deploy.why);
   model::append_item(problem.why, "; ", "`" + problem.command + "` undoes that deploy");
 }

@@ -16,6 +16,14 @@ inline Row<model::StackRevision> newest_revision(const View& view, const std::st
   return all.empty() ? nullptr : *std::ranges::max_element(all, {}, &model::StackRevision::number);
 }
 
+// Null if the history doesn't have it.
+inline Row<model::StackRevision> revision_of(const View& view, const std::string& stack,
+                                             uint64_t number) {
+  const auto all = view.tagged<model::StackRevision>(stack_tag(stack));
+  const auto found = std::ranges::find(all, number, &model::StackRevision::number);
+  return found == all.end() ? nullptr : *found;
+}
+
 // The newest revision of the service's stack, if `time` is in the window that follows its start; else null.
 inline Row<model::StackRevision> recent_revision(const View& view, const model::Service& service,
                                                  model::WallTime time) {

@@ -14,6 +14,7 @@
 #include "core/orchestrator/restart.hpp"
 #include "core/rules/constraint.hpp"
 #include "core/rules/modes.hpp"
+#include "core/rules/serving.hpp"
 #include "core/store/passwords.hpp"
 #include "core/store/volumes.hpp"
 #include "core/update/match.hpp"
@@ -32,6 +33,8 @@ constexpr uint64_t kSlotFailuresMax = 3;
 constexpr std::chrono::seconds kUnplacedMax{30};
 // For a task that listened before its ports were moved. Any other may still be starting.
 constexpr std::chrono::seconds kClosedPortMax{10};
+// For a new task that listens, but not on a port that it has taken over. Its node has waited for that too.
+constexpr std::chrono::seconds kStrayPortMax{20};
 // Many files have checks that are too strict for a start, because Compose lets a container recover.
 constexpr model::Nanoseconds kStartTimeMin = std::chrono::minutes(1);
 constexpr size_t kSlotsExaminedMax = 32;
@@ -107,8 +110,8 @@ class Judge::Reading {
       result.is_looping = true;
       if (!result.task) result.task = slot->ended->id;
     }
-    result.is_deaf = judge_.deaf_ > 0;
-    if (result.is_deaf) result.text += ", but nothing listens on its published ports";
+    result.has_crashed = !failing.empty() && !service_.job;
+    if (judge_.deaf_ > 0) result.text += ", but nothing listens on its published ports";
     result.has_finished = judge_.completed_ > 0 && judge_.completed_ == judge_.facts_.size() &&
                           spec_->task.restart &&
                           spec_->task.restart->condition != model::RestartCondition::any;
@@ -147,10 +150,30 @@ class Judge::Reading {
     }
   }
 
-  bool is_closed(const Task& task) const {
-    return !judge_.terms_.is_rollback &&
-           task.status.conditions.has(ConditionKind::required_ports_closed);
+  // Says which port the running task owes, or returns "". Its node's condition comes a moment after a change that
+  // keeps the task, so this also reads where it listens.
+  std::string closed_port(const Task& task) const {
+    const Terms& terms = judge_.terms_;
+    if (terms.is_rollback || task.status.state != TaskState::running) return "";
+    if (const auto* closed = task.status.conditions.find(ConditionKind::required_ports_closed))
+      return closed->text;
+    const std::vector<uint16_t>& open = task.status.listening_ports;
+    if (!watch_.is_changed || !model::has_own_namespace(spec_->task) ||
+        open.size() >= model::kListeningPortsMax)
+      return "";
+    const auto is_open = [&](uint16_t port) {
+      return port >= model::kFirstRandomPort || std::ranges::count(open, port) > 0;
+    };
+    if (!terms.taken_ports.empty() && std::ranges::none_of(terms.taken_ports, is_open))
+      return fmt::format("doesn't listen on the port that it has taken over: {}",
+                         terms.taken_ports[0]);
+    if (task.status.applied_at >= terms.since || open.empty()) return "";
+    std::set<uint16_t> owed = model::required_ports(spec_->labels);
+    owed.insert(task.served_ports.begin(), task.served_ports.end());
+    const auto port = std::ranges::find_if_not(owed, is_open);
+    return port == owed.end() ? "" : fmt::format("doesn't listen on its new port: {}", *port);
   }
+  bool is_closed(const Task& task) const { return !closed_port(task).empty(); }
 
   std::vector<const SlotFacts*> first_of(const std::set<model::Slot>& slots) const {
     std::vector<const SlotFacts*> first;
@@ -213,7 +236,7 @@ class Judge::Reading {
     if (const auto node = view_.node(task.node); task.node && store::is_silent(view_, task.node))
       return (node ? node->shown_name() : "its node") + " is down";
     if (is_closed(task))
-      return "a task " + conditions.find(ConditionKind::required_ports_closed)->text +
+      return "a task " + closed_port(task) +
              " (unless it is still starting, use the container's own port, open on 0.0.0.0)";
     std::string text = error_of(task);
     if (const auto* listener = conditions.find(ConditionKind::awaits_listener); text.empty())
@@ -249,10 +272,14 @@ class Judge::Reading {
     if (status.conditions.has(ConditionKind::fits_no_node))
       return std::max({terms.since, status.applied_at, status.timestamp, judge_.last_start_}) +
              kUnplacedMax;
-    const bool has_wrong_port = is_closed(*slot.next) && watch_.is_changed &&
-                                !(terms.restarts_any && has_sidecars(view_, service_)) &&
-                                status.applied_at < terms.since && !status.listening_ports.empty();
-    return has_wrong_port ? terms.since + kClosedPortMax : end_of_start(slot);
+    if (!is_closed(*slot.next)) return end_of_start(slot);
+    const bool may_be_starting =
+        status.listening_ports.empty() && status.applied_at + kStartTimeMin >= terms.since;
+    if (may_be_starting || !watch_.is_changed ||
+        (terms.restarts_any && has_sidecars(view_, service_)))
+      return {};
+    if (status.applied_at < terms.since) return terms.since + kClosedPortMax;
+    return terms.taken_ports.empty() ? model::WallTime() : status.applied_at + kStrayPortMax;
   }
 
   uint64_t slots_wanted() const {

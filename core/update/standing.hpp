@@ -28,7 +28,7 @@ struct Standing {
   model::TaskId task{};          // whose log may tell more
   bool is_held_up = false;       // by a node or a registry
   bool is_looping = false;       // a slot has failed three times, even if it runs just now
-  bool is_deaf = false;          // a task runs, but listens on none of its published ports
+  bool has_crashed = false;      // a slot has failed at all
   bool has_finished = false;     // each slot has completed, and won't start again
   model::WallTime changes_at{};  // when time alone changes this; zero: never
 };
@@ -38,6 +38,8 @@ struct Terms {
   model::WallTime since;     // earlier failures don't count
   bool is_rollback = false;  // it only brings back what ran before, so a closed port is no failure
   bool restarts_any = true;  // so a new sidecar may be about to open a closed port
+  std::vector<uint16_t>
+      taken_ports{};  // others have answered for these, so a task must listen on one
   bool operator==(const Terms&) const = default;
 };
 

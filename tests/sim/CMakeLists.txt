@@ -48,6 +48,8 @@ add_test(NAME sim_data_unsent_writes_after_a_rejoin COMMAND skep_sim_data 40869)
 add_test(NAME sim_data_upload_leaves_a_standby COMMAND skep_sim_data 47338)
 # A task that is cut off writes first to its folder, and so do new replicas on another node.
 add_test(NAME sim_data_first_writes_on_two_nodes COMMAND skep_sim_data 575667789990)
+# An empty volume is moved away from a machine that has the name of a lost one.
+add_test(NAME sim_data_a_move_from_an_heir COMMAND skep_sim_data 662507443429)
 skep_sim_test(sim_deploys 500 50 skep_sim_deploys)
 skep_sim_test(sim_updates 2000 50 skep_sim_updates)
 # Regression: a stop-first update followed by a start-first one put two replicas on a node limited to one.

@@ -141,7 +141,7 @@ class Telling {
     for (model::ServiceSpec& spec : change.services)
       spec.task.container.image = release.images.at(spec.name);
     check(requests::plan_deploy(world_.store(), change) &&
-              world_.ask(requests::change_stack, change, world_.ids()),
+              world_.ask(requests::change_stack, change, world_.ids(), world_.now()),
           "a deploy is refused");
     if (traces_) fmt::print("== revision {}\n", newest()->number);
     return newest()->number;

@@ -91,8 +91,12 @@ std::string stray_listener(const model::Task& task, const Ports& wanted, const P
   for (const uint16_t port : wanted) {
     if (found.loopback.contains(port)) return fmt::format("port {} only at 127.0.0.1", port);
   }
+  // It has got as far as the task before it.
+  const Ports former(task.former_ports.begin(), task.former_ports.end());
+  if (!former.empty() && without(former, found.open).empty())
+    return fmt::format("port {}", *former.begin());
   for (const uint16_t port : without(found.open, targets)) {
-    if (port < model::kFirstRandomPort && std::ranges::count(task.former_ports, port) == 0)
+    if (port < model::kFirstRandomPort && !former.contains(port))
       return fmt::format("port {}", port);
   }
   return "";

@@ -186,6 +186,10 @@ void TaskController::assign(const AssignedTask& assigned) {
     reload_due_ = true;
     container_.changed().notify();
   }
+  if (assigned.task.spec_version != stored_.assigned.task.spec_version) {
+    next_port_look_ = base::mono_time();  // it may have got another service's port
+    container_.changed().notify();
+  }
   if (assigned.service_labels != stored_.assigned.service_labels ||
       assigned.task.served_ports != stored_.assigned.task.served_ports) {
     ports_due_ = true;

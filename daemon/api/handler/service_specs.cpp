@@ -52,7 +52,7 @@ void warn_of_anonymous_volumes(const model::ServiceSpec& before, const model::Se
       keeps ? "to keep their data, run `skep volume backup --pause OLD FILE` now, and `skep volume "
               "restore --stop --replace NEW FILE` once the next task runs (`docker inspect "
               "CONTAINER` names the volumes)"
-            : "the kept volumes stay on their nodes, and `docker service update --force "
+            : "the kept volumes stay on their nodes, and `skep service update --force "
               "--label-add skep.anonymous-volumes=keep " +
                   after.name + "` mounts them again";
   warnings.push_back(

@@ -30,8 +30,10 @@ nlohmann::json describe(const model::StackRevision& revision) {
   json["Culprit"] = deploy.culprit;
   json["Task"] = deploy.task ? deploy.task.str() : "";
   json["Kept"] = nlohmann::json::array();
+  const bool has_ended_badly = deploy.outcome == model::Deploy::Outcome::failed ||
+                               deploy.outcome == model::Deploy::Outcome::rolled_back;
   for (const std::string& name : deploy.kept) {
-    if (revision.spec_of(name)) json["Kept"] += name;
+    if (has_ended_badly && revision.spec_of(name)) json["Kept"] += name;
   }
   json["Requests"] = deploy.requests;
   json["Failures"] = deploy.failures;
@@ -59,9 +61,9 @@ nlohmann::json describe_service(const store::View& store, model::Service service
   const model::Watch* watch = revision ? revision->deploy.watch_of(service.name) : nullptr;
   const model::Watch plain{.is_proven = !request.query_flag("monitor")};
   if (request.query_flag("ignore-updates")) service.rollout.reset();
-  const update::Standing standing =
-      *update::standing_of(store, service, watch ? *watch : plain,
-                           watch ? requests::terms_of(*revision, now) : update::Terms{since}, now);
+  const update::Standing standing = *update::standing_of(
+      store, service, watch ? *watch : plain,
+      watch ? requests::terms_of(store, *revision, service, now) : update::Terms{since}, now);
   return {{"Name", service.name},          {"State", kStates[static_cast<size_t>(standing.state)]},
           {"Text", standing.text},         {"Task", standing.task ? standing.task.str() : ""},
           {"HeldUp", standing.is_held_up}, {"Watched", watch != nullptr}};

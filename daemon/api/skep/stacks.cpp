@@ -214,6 +214,7 @@ Status refuse_system_names(const model::StackChange& change) {
 struct Asker {
   const model::Principal& principal;
   const store::View& whole;
+  model::WallTime now;
   const requests::RegistryAnswers* answers = nullptr;  // see requests::admit_change()
   const data::Sightings* seen = nullptr;               // only for a deploy
 };
@@ -246,6 +247,20 @@ Result<std::vector<model::VolumeNews>> admit_mounts(store::Draft& after, const A
 constexpr const char* kOverlapNote =
     " starts its new task before it stops the old one, so its site stays up; if two mustn't run at "
     "once, as with a scheduler, set deploy.update_config.order to stop-first";
+
+constexpr const char* kGapNote =
+    " has files in an anonymous volume, as from its image's VOLUME line, so its old task stops "
+    "first, and requests wait; if those files are only a cache, add the label "
+    "skep.anonymous-volumes=remove";
+
+bool has_unnamed_data(const store::View& store, const model::Service& service) {
+  bool has = false;
+  store.each_task_of_service(service.id, [&](const store::Row<model::Task>& task) {
+    has |=
+        !task->ended() && (!task->status.anonymous_volumes.empty() || task->status.has_image_files);
+  });
+  return has;
+}
 
 // Whether a revision of the stack has replaced the service's tasks before, start-first by default.
 bool has_overlapped(const requests::Stack& stack, const std::string& service) {
@@ -296,10 +311,11 @@ Result<StackPreview> preview_change(const store::View& store, const Asker& asker
   change.user = principal.name;
   store::Draft draft(store);
   base::RandomIds ids;
-  SKEP_TRY(requests::change_stack(draft, change, ids));
+  SKEP_TRY(requests::change_stack(draft, change, ids, asker.now));
   store::Draft among_all(asker.whole);
   if (principal.scope)
-    SKEP_TRY(requests::change_stack(among_all, change, ids).map_error(&requests::without_names));
+    SKEP_TRY(requests::change_stack(among_all, change, ids, asker.now)
+                 .map_error(&requests::without_names));
   requests::Stack before = requests::read_stack(store, change.stack);
   const requests::Stack after = requests::read_stack(draft, change.stack);
 
@@ -325,7 +341,7 @@ Result<StackPreview> preview_change(const store::View& store, const Asker& asker
     switches = switches || action != "retry";
     if (action == "update" && changes.back().contains("Restarts") && change.rollback_to == 0 &&
         update::starts_first_by_default(draft, service) && !has_overlapped(before, spec.name))
-      json["Notes"] += spec.name + kOverlapNote;
+      json["Notes"] += spec.name + (has_unnamed_data(store, service) ? kGapNote : kOverlapNote);
     Status may = model::may_use_host(principal, model::host_access(spec));
     if (const auto& present = before.services[spec.name]; may && present)
       may = may_change_service(principal, store, *present);
@@ -417,8 +433,8 @@ Answer switch_stack(Context& context, const Request& request, const PlanStack& p
   LargeRead read = co_await LargeRead::begin(context);
   SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
   StackPreview preview;
-  const auto work = [&]() -> Status {
-    SKEP_TRY_ASSIGN(preview, plan(*store, {request.principal, read.whole_store()}));
+  const auto work = [&, now = context.options.now()]() -> Status {
+    SKEP_TRY_ASSIGN(preview, plan(*store, {request.principal, read.whole_store(), now}));
     return {};
   };
   SKEP_CO_TRY(co_await read.run(work));
@@ -505,6 +521,11 @@ Answer roll_back_stack(Context& context, const Request& request, Exchange&) {
     const requests::RegistryAnswers none;
     asker.answers = &none;
     std::vector<std::string> warnings;
+    if (to == 0 && change.rollback_to == requests::read_stack(store, name).newest())
+      warnings.push_back(
+          fmt::format("this undoes only what was changed by hand since revision {}; a second "
+                      "rollback undoes that deploy",
+                      change.rollback_to));
     for (const auto& revision : requests::read_stack(store, name).revisions) {
       for (size_t i = 0; revision->number == change.rollback_to && i < change.services.size(); ++i)
         warn_of_kept_labels(revision->services[i], change.services[i], warnings);

@@ -127,7 +127,7 @@ struct Performer {
     return made.str();
   }
   Result<std::string> operator()(const model::StackChange& write) {
-    return nothing(requests::change_stack(draft, write, ids));
+    return nothing(requests::change_stack(draft, write, ids, now));
   }
   Result<std::string> operator()(const ClaimVolume& write) {
     return nothing(data::claim_at(draft, write.claim, ids, now));

@@ -15,6 +15,7 @@
 #include "daemon/base/time_zones.hpp"
 #include "features/backup/daemon/api.hpp"
 #include "features/backup/json.hpp"
+#include "features/backup/rules/save_plan.hpp"
 #include "features/backup/rules/state.hpp"
 #include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
@@ -347,6 +348,8 @@ api::Answer post_stack_backup(Context& context, const api::Request& request, Exc
   if (state.location.empty())
     co_return fail(ErrorKind::precondition,
                    "backups are off; an administrator turns them on with `skep backup init`");
+  SKEP_CO_TRY_ASSIGN(const store::View* store, api::need_store(whole));
+  SKEP_CO_TRY(check_covered(*store, stack));
   if (!co_await exchange.begin_stream(200, api::kMultiplexed)) co_return api::Response::sent();
   // The job's lines name the repository, and the volumes of other stacks that share a moment.
   Exchange* const client = request.principal.role == api::Role::admin ? &exchange : nullptr;

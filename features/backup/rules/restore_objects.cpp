@@ -297,7 +297,7 @@ void RestoreObjects::finish(model::IdSource& ids) {
   std::erase_if(plan_.stacks, [&](const model::StackChange& change) {
     return fails(
         change.stack.empty() ? "service " + change.services[0].name : "stack " + change.stack,
-        requests::change_stack(draft, change, ids));
+        requests::change_stack(draft, change, ids, restore_.now));
   });
   leave_out_unprotected();
 }

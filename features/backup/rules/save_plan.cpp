@@ -345,6 +345,18 @@ std::string unfinished_restore_advice(const std::string& options) {
          ", or accept a mix of old and restored data with `skep backup restore --abandon`";
 }
 
+Status check_covered(const store::View& view, const std::string& stack) {
+  for (const Holding& holding : holdings(view)) {
+    if (std::ranges::count(holding.item.mounts, stack, &model::ServiceMount::stack) > 0 &&
+        is_uncovered(view, holding))
+      return fail(ErrorKind::precondition,
+                  holding.item.name +
+                      " isn't a node's own, so it is saved only by a label; first deploy its "
+                      "service with the label skep.backup=pause, or skep.backup=off");
+  }
+  return {};
+}
+
 void keep_stack(SavePlan& plan, const std::string& stack) {
   const auto is_its_own = [&](const Step& step) {
     return std::ranges::count(step.item.mounts, stack, &model::ServiceMount::stack) > 0;

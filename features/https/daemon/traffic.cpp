@@ -119,9 +119,11 @@ class Visitors {
       if (traffic.is_refusing) change.services.push_back(name);
       if (cluster->feature_level < model::FeatureLevel::releases) continue;
       // The period in which a revision begins has the former one's requests too.
-      if (traffic.requests > 0 && store::recent_revision(store, *service, begun))
+      const auto revision = store::recent_revision(store, *service, begun);
+      if (traffic.requests > 0 && revision)
         change.counts.push_back({name, traffic.requests, traffic.failures});
       SiteScore& score = scores_[name];
+      if (revision) score.note_release(revision->deploy.begun_at);
       score.add(traffic, looked_at_);
       std::optional<model::FailingService> verdict = score.verdict();
       if (!verdict) continue;

@@ -79,7 +79,9 @@ backend unknown
 frontend newest
   bind abns@newest accept-proxy
   {choose_pool}
-  use_backend %[fc_pp_unique_id]
+  # Each further hand-over adds a mark.
+  unique-id-format %[fc_pp_unique_id]+
+  use_backend %[fc_pp_unique_id,field(1,+)]
 )cfg";
 
 // If a connection that HAProxy has reused is closed without an answer, it tells the client to repeat the
@@ -181,9 +183,13 @@ backend fallback_tls
 )cfg";
 
 // A site's own servers have no weight, so that a redispatch can only choose `newest`. With
-// force-persist, a request that came from there isn't redispatched again.
+// force-persist, a request that came from there isn't redispatched again. But a site that awaits a
+// task gets its address only by a reload, so its requests go on to the newest process every three seconds.
+constexpr std::string_view kEndHandOvers =
+    "  http-request deny deny_status 503 if { fe_name -m str newest } { fc_pp_unique_id -m end "
+    "++++ }\n";
 constexpr std::string_view kChooseServer = R"cfg(  use-server %[var(txn.server)] if TRUE
-  force-persist if { fe_name -m str newest }
+  force-persist if {has_address} { fe_name -m str newest }
   server newest abns@newest send-proxy-v2 proxy-v2-options unique-id pool-max-conn 0
 )cfg";
 // A connection to a virtual IP stays with one task, and HAProxy doesn't learn when that task begins
@@ -376,6 +382,7 @@ std::string backend_lines(const Site& site, const std::string& name, bool is_str
   SiteRules rules = site.location.rules;
   std::string text = "\nbackend " + name + "\n";
   if (!site.servers.empty()) text += server_lines(site);
+  if (site.awaits_task) text += kEndHandOvers;
   text += "  http-request allow if { fe_name -m str newest }\n";
   if (is_strict) text += filled(kCheckPath, {{"backend", name}});
   text += access_lines(site, input);
@@ -393,7 +400,8 @@ std::string backend_lines(const Site& site, const std::string& name, bool is_str
   text += header_lines("http-request", rules.request_headers);
   text += header_lines("http-after-response", rules.headers);
   if (!rules.logs) text += "  http-response set-log-level silent if { status lt 500 }\n";
-  return site.servers.empty() ? text : text + std::string(kChooseServer);
+  if (site.servers.empty()) return text;
+  return text + filled(kChooseServer, {{"has_address", condition(!site.awaits_task)}});
 }
 
 std::string frontend_lines(const ProxyInput& input, const model::Cluster& cluster) {

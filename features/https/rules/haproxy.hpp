@@ -43,6 +43,7 @@ struct Site {
   Server login{};                 // the virtual IP of Location::login
   std::string certificate{};      // the name of a file in /run/secrets; empty: there is none yet
   bool is_stopped = false;        // it has no tasks on purpose
+  bool awaits_task = false;       // its only server is a closed port, until a task is healthy
 };
 
 // All that the configuration depends on.

@@ -206,7 +206,8 @@ ProxyInput gather_sites(const store::View& view, model::TaskSpec& proxy, TaskLis
     Site& site = input.sites.emplace_back(Site{at, view.spec_of(service)->settings.drain_time});
     site.servers = task_lists.tasks_of(view, at, virtual_ip.network);
     site.is_stopped = is_stopped(*view.spec_of(service));
-    if (lacks_healthy_task(view, service)) site.servers = {kClosedServer};
+    site.awaits_task = lacks_healthy_task(view, service);
+    if (site.awaits_task) site.servers = {kClosedServer};
     if (site.servers.empty() && virtual_ip.address.address)
       site.servers = {{virtual_ip.address.address, at.route.port}};
     if (at.login) site.login = {reach(*at.login).address.address, at.rules.access.login.port};

@@ -116,7 +116,9 @@ Status check_routes(const store::View& view, const model::ServiceSpec& spec,
             ErrorKind::conflict,
             fmt::format("label skep.https: service {} already serves {}{}{}", other->name,
                         taken.host, taken.path,
-                        same_stack ? ""
+                        same_stack ? (model::stack_name(spec.labels).empty()
+                                          ? ""
+                                          : "; add --prune if it was renamed")
                                    : ", and a host name belongs to one stack; choose another name, "
                                      "or first remove this one from that service's label"));
       }

@@ -16,7 +16,7 @@ constexpr uint64_t kUsualRequestsMin = 100;  // one failure among a few requests
 constexpr size_t kCalmPeriodsMax = std::chrono::hours(1) / kSamplePeriod;
 // Either ends a verdict sooner than the score would.
 constexpr std::chrono::minutes kQuietTime{10};
-constexpr uint64_t kSuccessesToEnd = 60;
+constexpr uint64_t kSuccessesToEnd = 60, kSuccessesAfterRelease = 10;
 
 }  // namespace
 
@@ -68,7 +68,9 @@ void SiteScore::add(const Traffic& sample, model::WallTime now) {
     if (sample.failures > 0 && clients_.size() < kClientsMin) clients_.insert(client);
   }
   is_failing_ |= score_ >= kFailingScore && clients_.size() >= kClientsMin;
-  const bool has_recovered = is_failing_ && successes_in_a_row_ >= kSuccessesToEnd;
+  const bool has_recovered =
+      is_failing_ &&
+      successes_in_a_row_ >= (since_ < released_at_ ? kSuccessesAfterRelease : kSuccessesToEnd);
   if (score_ > 0 && !has_recovered && now - last_failure_ < kQuietTime) return;
   if (!is_failing_) calm_.push_back(total_);
   if (calm_.size() > kCalmPeriodsMax) calm_.pop_front();

@@ -48,6 +48,8 @@ class SiteScore {
  public:
   // Takes the sample of the period that has ended `now`.
   void add(const Traffic& sample, model::WallTime now);
+  // Says that another version has served since `time`. If the failures began before, fewer successes end them.
+  void note_release(model::WallTime time) { released_at_ = time; }
   // Goes on from an earlier leader's verdict.
   void resume(const model::FailingService& verdict, model::WallTime now);
   // The verdict without the service's name, if the site is failing.
@@ -59,6 +61,7 @@ class SiteScore {
   };
 
   std::deque<Counts> calm_;  // the periods of the last hour in which the score stayed at 0
+  model::WallTime released_at_;
   double score_ = 0;
   // The rest is about the time since the score left 0.
   model::WallTime since_, last_failure_;

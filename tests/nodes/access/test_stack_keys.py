@@ -450,7 +450,8 @@ def test_a_large_folder_and_an_upload_serve_only_their_stack(vault):
     assert set(images) == {"", "shop", "shop-pr-2", "other"}
     node1.skep("pull", images["shop-pr-2"]["Name"], fails="the registry skep.invalid does not answer")
     for image in images["other"]["Name"], f"{BUSYBOX}@{images['other']['Digest']}":
-        deploy(stack_file("shop", image=image), fails="no registry has confirmed")
+        deploy(stack_file("shop", image=image), fails="no registry has confirmed|could not be looked up")
+        deploy(stack_file("shop", image=image), flags="--resolve-image never", fails="no registry has confirmed")
     image = f"{images['shop-pr-2']['Name']}@{images['shop-pr-2']['Digest']}"
     ci("service update -d --replicas 0 --image", image, "shop-pr-2_app")
     node1.skep("service update -d --mount-add type=bind,src=/etc,dst=/host shop-pr-2_app", fails="uploaded without the role admin")

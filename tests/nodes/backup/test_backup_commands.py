@@ -43,12 +43,26 @@ def test_a_deploy_saves_its_stacks_data_first_and_a_rollback_says_how_to_restore
     output = deploy("echo migrated >/data/file", "--backup", then="exit 3", fails="rolled back to revision 1")
     assert (list(repository.saved()), listed("State")) == (["shop_data"], ["complete, only shop"])
     assert node1.exec("shop_db.1", "cat /data/file") == "migrated"
+    assert re.search("run `(.*)`", output)[1] in node1.skep("stack history shop", stderr=subprocess.STDOUT)
     node1.skep(re.search("run `skep (backup restore .*)`", output)[1])
     assert node1.exec("shop_db.1", "cat /data/file") == "old"
     node1.exec("shop_db.1", "echo last >/data/file")
     node1.skep("stack rm shop")
     deploy("echo migrated >/data/file", "--backup")
     assert repository.texts("shop_data") == ["last"]
+
+
+def test_a_deploy_with_a_backup_is_refused_if_that_would_leave_a_share_out(repository, tmp_path):
+    def deploy(flags="", labels=None, **options):
+        share = {"driver_opts": {"type": "none", "o": "bind", "device": str(tmp_path)}, "labels": {"skep.shared": "true"}}
+        db = {"image": BUSYBOX, "command": "sleep 1d", "stop_signal": "KILL", "volumes": ["data:/data"], "labels": labels or {},
+              "deploy": {"update_config": {"monitor": "100ms"}}}
+        return node1.skep(f"stack deploy {flags} -c - shared", input=json.dumps({"services": {"db": db}, "volumes": {"data": share}}), **options)
+
+    deploy()
+    deploy("--backup", fails="nothing was deployed.*shared_data .* skep.backup=pause")
+    deploy(labels={"skep.backup": "off"})
+    deploy("--backup", labels={"skep.backup": "off"})
 
 
 def test_a_pinned_backup_of_a_bound_folder_fills_a_staging_copy_and_is_removed(repository, tmp_path):

@@ -72,7 +72,7 @@ def test_a_release_that_answers_500_is_reported_with_its_revision(sites):
         node1.skep(f"notify add {hooks.url}/json")
         release("told", "two", 500)
         report = eventually(lambda: node1.skep("status", check=False), Matching(r"told_web fails \d+ % of requests since revision 2"), within_s=45)
-        assert "skep stack rollback told" in report
+        assert "skep stack rollback told --to 1" in report
         assert node1.skep("stack history told") == Matching(r"^2 .* good +\d+, [1-9]\d* failed")
         eventually(lambda: str(hooks.messages()), containing("since revision 2"), within_s=120)
         node1.skep("stack rollback told")
@@ -90,3 +90,22 @@ def test_with_the_label_the_old_version_comes_back(sites):
         eventually(lambda: crowd.last, (200, "one /"), within_s=60)
         print(f"the old version served after {time.monotonic() - began:.0f} s")
     assert node1.get("/skep/v1/stacks/undone/history")[1]["Why"] == Matching(r"^undone_web fails \d+ % of requests$")
+
+
+def test_a_request_waits_for_a_task_that_is_slow_to_get_healthy(sites):
+    def restart(version):
+        web = site(version, "slow.test:8000", order="stop-first",
+                   healthcheck={"test": ["CMD", "python3", "-c", "import os, time; exit(time.time() - os.stat('/proc/1').st_ctime < 7)"],
+                                "interval": "1s"})
+        web["labels"]["skep.startup"] = "compose"
+        deploy("slow", web=web)
+
+    restart("one")
+    sites.wait_for("slow.test")
+    with Visitor(sites, "slow.test") as visitor:
+        restart("two")
+        eventually(lambda: visitor.answers["two /"])
+    assert visitor.failures == []
+    node1.skep("service update -d --health-cmd false slow_web")
+    eventually(lambda: sites.get("slow.test", status=503))
+    node1.skep("stack rm slow")

@@ -156,7 +156,7 @@ def test_a_rollback_warns_of_no_job_that_only_a_schedule_runs(project):
     for command in "true", "echo":
         project.service("nightly", command=command, labels={"skep.schedule": "@yearly"})
         project.deploy()
-    assert "warning" not in node1.skep("stack rollback", project.name, stderr=STDOUT)
+    assert "run again" not in node1.skep("stack rollback", project.name, stderr=STDOUT)
 
 
 def test_a_hostname_leads_to_the_service_after_an_update(project):
@@ -262,3 +262,87 @@ def test_a_deploy_that_leaves_a_port_dead_fails_soon(project, change, cause):
     project.services["other"]["command"] = "sleep 700"
     project.deploy("--timeout 90s", fails=f"{cause}.*rolled back to revision 1")
     assert get(node1.address, 8103) == "one"
+
+
+@pytest.mark.endurance
+@pytest.mark.parametrize("way", ["to another service", "with a host port's service", "after a stop", "with new tasks"])
+def test_a_port_that_changes_hands_must_go_on_answering(project, way):
+    port = {"published": 8104, "target": 80, "mode": "host" if "host" in way else "ingress"}
+    project.service("web", command=serving("one"), ports=[port], deploy=QUICK | {"mode": "global"})
+    project.service("other", command=serving("other", 81), expose=[81])
+    project.deploy()
+    if way == "to another service":
+        project.services["other"]["ports"] = project.services["web"].pop("ports")
+    elif way == "with a host port's service":
+        project.services["app"] = project.services.pop("web") | {"command": serving("two", 81)}
+    elif way == "after a stop":
+        node1.skep("stack stop", project.name)
+        project.services["web"]["command"] = serving("two", 81)
+    else:
+        project.services["web"] |= {"command": serving("two"), "ports": [port | {"target": 81}]}
+    cause = "listens on port 80, but not" if way == "with new tasks" else "the port that it has taken over"
+    project.deploy("--prune --timeout 110s", fails=f"has failed: .*{cause}.*rolled back")
+    if way == "after a stop":
+        node1.skep("stack start", project.name)
+    assert get(node1.address, 8104) == "one"
+
+
+@pytest.mark.endurance
+@pytest.mark.parametrize("way", ["after many failures", "after a change of mode"])
+def test_a_rollback_remembers_finished_work_that_no_task_of_the_new_version_shows(project, way):
+    def migration(version, code=0, **deploy):
+        project.service("migrate", "data:/data", command=f"sh -c 'echo {version} >>/data/log; exit {code}'")
+        project.services["migrate"]["deploy"] |= {"restart_policy": {"condition": "on-failure", "delay": "100ms"}} | deploy
+
+    project.volumes = {"data": {}}
+    project.service("reader", "data:/data")
+    migration("v1")
+    project.deploy()
+    if way == "after many failures":
+        migration("v2", 1)
+        project.deploy("--no-rollback", fails="has failed")
+        eventually(lambda: project.run("reader", "cat /data/log")[0].count("v2") > 7)
+        migration("v3", 1)
+    else:
+        migration("v2", mode="replicated-job")
+        project.service("web", command="sh -c 'sleep 2; exit 3'", deploy={})
+    project.deploy(fails="rolled back to revision 1")
+    assert project.run("reader", "cat /data/log")[0].count("v1") == 1
+
+
+@pytest.mark.endurance
+def test_a_crash_loop_is_no_way_back_even_while_a_task_of_it_runs(project):
+    project.service("web", deploy=QUICK)
+    project.deploy()
+    project.service("web", command="sh -c 'sleep 4; exit 3'", deploy=QUICK | {"update_config": {"monitor": "9s", "failure_action": "continue"}})
+    project.deploy(fails="has failed")
+    eventually(lambda: node1.running(f"{project.name}_web"))
+    project.service("web", command=CRASH, deploy=QUICK)
+    project.deploy(fails="rolled back to revision 1")
+    assert outcomes(project)[:2] == ["good", "failed"]
+
+
+@pytest.mark.endurance
+def test_a_rollback_keeps_a_scale_and_says_if_it_undoes_only_a_change_by_hand(project):
+    for word in "one", "two":
+        project.service("web", command=serving(word), deploy=QUICK)
+        project.deploy()
+    node1.skep(f"service update --env-add A=1 {project.name}_web")
+    assert "only what was changed by hand since revision 2" in node1.skep("stack rollback", project.name, stderr=STDOUT)
+    node1.skep(f"service scale {project.name}_web=2")
+    node1.skep("stack rollback", project.name)
+    assert "one" in command_of(project) and len(node1.running(f"{project.name}_web")) == 2
+
+
+@pytest.mark.endurance
+def test_the_label_counts_if_it_is_added_after_the_deploy_and_takes_an_image_off_its_data(project):
+    project.volumes = {"data": {}}
+    project.service("web", "data:/data", image=HTTPD, command="sh -c 'echo >>/data/file; sleep 600'", deploy=QUICK)
+    project.deploy()
+    project.services["web"]["command"] = "sh -c 'sleep 3; exit 3'"
+    project.deploy()
+    node1.skep(f"service update -d --label-add skep.rollback-within=10m {project.name}_web")
+    eventually(lambda: outcomes(project), ["good", "rolled back", "good"])
+    project.services["web"] |= {"image": "httpd:2.4.35", "command": "sleep 600", "healthcheck": {"test": "false", "interval": "1s"}}
+    project.services["web"]["labels"]["skep.rollback-within"] = "10m"
+    assert "stays on" not in project.deploy("--timeout 5s", fails="rolled back to revision 3")

@@ -166,7 +166,7 @@ Status Backups::make_writes(backup::RestorePlan& plan) {
     must(machines_.write(data::claim_at, one, world.ids(), world.now()));
   // The tasks of one stack may take a volume's name that the next one declares too.
   std::erase_if(plan.stacks, [&](const model::StackChange& one) {
-    const auto made = machines_.write(requests::change_stack, one, world.ids());
+    const auto made = machines_.write(requests::change_stack, one, world.ids(), world.now());
     if (!made) plan.leave_out("stack " + one.stack + ": " + made.error().message);
     return !made;
   });

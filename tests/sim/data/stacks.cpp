@@ -125,7 +125,8 @@ Status Stacks::deploy_file(const std::string& stack, const File& file) {
   }
   const std::string former = ledger_.main_service_of(stack);
   const bool is_new = !view.service_by_name(file.main.name);
-  SKEP_TRY(machines_.write(requests::change_stack, change, machines_.world().ids()));
+  SKEP_TRY(machines_.write(requests::change_stack, change, machines_.world().ids(),
+                           machines_.world().now()));
   if (is_new) ledger_.follow_rename(stack, former, file.main.name);
   return {};
 }

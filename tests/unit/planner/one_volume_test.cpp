@@ -163,7 +163,7 @@ class VolumeDay {
     const auto admit = [&]() -> Status {
       SKEP_TRY(requests::plan_deploy(view(), change));
       store::Draft after(view());
-      SKEP_TRY(requests::change_stack(after, change, world_.ids()));
+      SKEP_TRY(requests::change_stack(after, change, world_.ids(), world_.now()));
       for (const model::ServiceSpec& spec : file) {
         std::vector<std::string> image_volumes;
         if (spec.task.container.image == "with-volume") image_volumes.emplace_back(kImageVolume);
@@ -192,7 +192,7 @@ class VolumeDay {
     for (const model::ServiceSpec& spec : file) expect_nothing_left(spec, file, seen);
     for (const model::VolumeNews& one : news)
       REQUIRE(world_.ask(data::note, one, world_.ids(), world_.now()));
-    REQUIRE(world_.ask(requests::change_stack, change, world_.ids()));
+    REQUIRE(world_.ask(requests::change_stack, change, world_.ids(), world_.now()));
     files_[stack] = file;
   }
 

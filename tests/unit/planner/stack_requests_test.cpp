@@ -36,7 +36,7 @@ struct StackWorld : test::World {
   // Returns the error, or "". The change then runs its course.
   std::string apply(const Result<model::StackChange>& change) {
     if (!change) return change.error().message;
-    const Status done = ask(requests::change_stack, *change, ids());
+    const Status done = ask(requests::change_stack, *change, ids(), now());
     for (int step = 0; step < 6; ++step) {
       agents_obey();
       pass(std::chrono::seconds(3));
@@ -166,7 +166,7 @@ TEST_CASE_METHOD(StackWorld,
   REQUIRE(deploy() == "");
   const bool may_convert = GENERATE(false, true);
   (may_convert ? db().task.container.image : db().task.container.hostname) = "other";
-  REQUIRE(ask(requests::change_stack, planned(), ids()));
+  REQUIRE(ask(requests::change_stack, planned(), ids(), now()));
   const auto act = [&](const model::Task& task) {
     using model::TaskState;
     if (task.ended()) return;
@@ -284,7 +284,7 @@ TEST_CASE_METHOD(StackWorld,
   planner::Planner leader(ids());
   leader.reset(store());
   store::Draft draft(store());
-  REQUIRE(requests::change_stack(draft, planned(), ids()));
+  REQUIRE(requests::change_stack(draft, planned(), ids(), now()));
   draft.answer({ids().next()}, std::string());
   REQUIRE(leader.run(draft, now()));
   const std::vector<store::Part> parts = store::split(draft, now(), 1);
@@ -317,6 +317,6 @@ TEST_CASE_METHOD(StackWorld, "one deploy can swap two HTTPS names, but not give 
   REQUIRE(deploy() == "");
   CHECK(stored("app_db").labels.at("skep.https") == "www.test");
   web().labels = db().labels;
-  CHECK(deploy().ends_with("already serves www.test"));
+  CHECK(deploy().ends_with("already serves www.test; add --prune if it was renamed"));
   CHECK(roll_back() == "");
 }

@@ -78,6 +78,16 @@ TEST_CASE("a verdict ends when requests succeed again, or stop") {
   while (site.serve({per_minute}, 10s)) REQUIRE(++periods <= (per_minute > 0 ? 6 : 60));
 }
 
+TEST_CASE("after a rollback, one good period ends a verdict") {
+  const auto at = [](int period) { return model::WallTime{1} + period * https::kSamplePeriod; };
+  https::SiteScore score;
+  for (int period = 1; period <= 5; ++period) score.add({20, 20, {"a", "b", "c"}}, at(period));
+  const bool is_rolled_back = GENERATE(false, true);
+  score.note_release(at(is_rolled_back ? 5 : 0));
+  score.add({20, 0}, at(6));
+  CHECK(score.verdict().has_value() == !is_rolled_back);
+}
+
 TEST_CASE("a proxy's counters begin again after its reload") {
   https::ProxyCounters counters;
   https::TrafficByService sample;
