@@ -119,6 +119,7 @@ class StackClient {
   }
 
   const Json& services_before() const { return services_before_; }
+  int64_t rollback_to() const { return integer_at(answer_, "/RollbackTo"); }
   // Prints the notes that no earlier deploy of this stack has printed. A dry run prints all, and so
   // does a deploy that was refused, since one of them may be the reason.
   void print_notes(const compose::Translation& translation) const {
@@ -570,6 +571,8 @@ void add_stack_changes(const Command& group, const Daemon& daemon) {
     SKEP_TRY_ASSIGN(const std::string name, named_stack(arguments));
     StackClient stack(daemon, name, options);
     SKEP_TRY(stack.send("rollback?" + (to ? "to=" + std::to_string(*to) : ""), Json::object()));
+    if (!to)
+      stack.tell("That is the state of revision " + std::to_string(stack.rollback_to()) + ".");
     return stack.watch(StackClient::Kind::rollback);
   });
 

@@ -10,6 +10,7 @@
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/project_folders.hpp"
+#include "core/store/releases.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::orchestrator {
@@ -23,6 +24,18 @@ using model::TaskState;
 RestartPolicy policy_of(const store::View& view, const Task& task) {
   const store::Row<model::ServiceSpec> spec = view.spec_of(task);
   return spec && spec->task.restart ? *spec->task.restart : RestartPolicy{};
+}
+
+// The verdict on a deploy counts a slot's failures, up to this many (core/update/standing.hpp).
+constexpr int64_t kJudgedTasks = 3;
+
+bool is_judged(const store::View& view, model::ServiceId id) {
+  const store::Row<model::Service> service = view.service(id);
+  const store::Row<model::ServiceSpec> spec = service ? view.spec_of(*service) : nullptr;
+  const auto revision =
+      spec ? store::newest_revision(view, model::stack_name(spec->labels)) : nullptr;
+  return revision && (revision->deploy.outcome == model::Deploy::Outcome::running ||
+                      spec->settings.rollback_within.count() > 0);
 }
 
 // Whether the task belongs to a job's current run and has completed successfully.
@@ -370,6 +383,7 @@ void trim_history(store::Draft& draft, model::ServiceId service, model::Slot slo
   }
   if (over.empty()) return;
   const RestartPolicy policy = policy_of(draft, *std::ranges::max(over, {}, &Task::spec_version));
+  if (keep >= 0 && keep < kJudgedTasks && is_judged(draft, service)) keep = kJudgedTasks;
   if (model::attempts_limit(policy) > 0) keep = static_cast<int64_t>(policy.max_attempts) + 1;
   // Even with a history limit of 0, keep one ended task in two cases. If the slot has ended for
   // good, that task is the only record of it, and the slot would otherwise start again. If an

@@ -48,13 +48,30 @@ bool is_proven(const Stack& stack, const ServiceSpec& spec) {
   return false;
 }
 
-bool is_at_work(const store::View& view, const model::Service& service) {
-  bool is = false;
-  if (!service.job) return is;
+bool may_end(const ServiceSpec& spec) {
+  return spec.task.restart && spec.task.restart->condition != model::RestartCondition::any;
+}
+
+// Whether a rollback to `earlier`, or a removal if that is null, would cut the service's work short or repeat it. A
+// service that is no job may be a server that just isn't restarted, unless one of the two versions has completed.
+bool would_harm_work(const store::View& view, const model::Service& service,
+                     const ServiceSpec* earlier) {
+  const ServiceSpec& own = *view.spec_of(service);
+  if (!service.job && (!earlier || !may_end(own) || !may_end(*earlier) ||
+                       earlier->mode.index() != own.mode.index()))
+    return false;
+  const auto begun = service.job ? model::TaskState::starting : model::TaskState::running;
+  bool is_at_work = false, is_done = false, was_done = false;
   view.each_task_of_service(service.id, [&](const store::Row<model::Task>& task) {
-    is |= task->wanted() && !task->ended() && task->status.state >= model::TaskState::starting;
+    is_at_work |= task->wanted() && !task->ended() && task->status.state >= begun;
+    if (service.job || task->status.state != model::TaskState::complete ||
+        !task->served_ports.empty())
+      return;
+    is_done |= !update::replaces_tasks(view.spec_of(*task)->task, own.task);
+    was_done |= !update::replaces_tasks(view.spec_of(*task)->task, earlier->task);
   });
-  return is;
+  // Only the earlier version's task, if the history still has it, keeps that from running again.
+  return service.job || was_done ? is_at_work : is_done;
 }
 
 // A new service may have converted the volume of one that the deploy has removed. It then stays in that one's place.
@@ -161,6 +178,8 @@ model::Deploy begin_deploy(const store::View& view, const Stack& before, const S
     if (!has_new_spec && !open && !up.contains(name) && (!is_updating || change.rollback_to != 0))
       continue;
     const store::Row<ServiceSpec> spec = view.spec_of(*service);
+    // How the work that a rollback lets finish ends says nothing about the rollback.
+    if (change.rollback_to != 0 && !has_new_spec && may_end(*spec)) continue;
     model::Watch watch{name, has_new_spec || open};
     watch.restarts = is_new || (open && open->restarts) || is_updating ||
                      (service->job && service->job->iteration == service->spec_version);
@@ -217,12 +236,16 @@ Result<model::StackChange> plan_undo(const store::View& view, const std::string&
       if (newer->task.container.image == own.task.container.image) kept.push_back(spec.name);
       spec = *newer;
     }
-    // A job's work may be half done, and somebody may have scaled the service meanwhile.
-    if (is_at_work(view, *present->second)) spec = own;
+    if (would_harm_work(view, *present->second, &spec)) spec = own;
+    // Somebody may have scaled the service meanwhile.
     if (own.mode != failed.spec_of(spec.name)->mode && own.mode.index() == spec.mode.index())
       spec.mode = own.mode;
   }
   keep_heirs(view, stack, target, kept);
+  for (const auto& [added, service] : stack.services) {
+    if (!target.spec_of(added) && would_harm_work(view, *service, nullptr))
+      target.services.push_back(*view.spec_of(*service));
+  }
   std::erase_if(target.services, [&](const ServiceSpec& spec) {
     const auto present = stack.services.find(spec.name);
     return (present == stack.services.end() ||

@@ -344,6 +344,17 @@ Status refuse_squatted_volumes(const store::View& view, const model::ServiceSpec
   return {};
 }
 
+// Whether an update's new task has failed only because its node went down before it was ready. A boot's id is its
+// time, by the clock that also dates the node's reports.
+bool has_lost_its_start(const store::View& view, const model::Task& task,
+                        const model::TaskStatus& status) {
+  const store::Row<model::Node> node = view.node(task.node);
+  return status.state == model::TaskState::failed && task.made_for.rollout && node &&
+         task.status.state >= model::TaskState::ready &&
+         task.status.state < model::TaskState::running && task.status.timestamp &&
+         task.status.timestamp.unix_ns < static_cast<int64_t>(node->description.boot_id);
+}
+
 }  // namespace
 
 void bootstrap_cluster(store::Draft& draft, model::Cluster cluster, model::Node first_manager,
@@ -756,6 +767,7 @@ void report_status(store::Draft& draft, model::NodeId node,
       status.reserves_addresses = false;
     }
     status.interrupted |= task->status.interrupted;  // the leader may have set it
+    status.interrupted |= has_lost_its_start(draft, *task, status);
     status.message = cut(std::move(status.message));
     status.conditions = accepted_conditions(status.conditions, task->status.conditions,
                                             kReportTextMax, kClosedPortsMax);

@@ -33,20 +33,35 @@ store::Draft scratch_on(const store::View& view) {
   return store::Draft(view);
 }
 
+// The numbers of the good deploys, oldest first. A change by hand is none, nor is a stop or the start after it.
+std::vector<uint64_t> releases_of(const Stack& stack) {
+  const auto is_stopped = [](const model::ServiceSpec& spec) { return spec.settings.is_stopped; };
+  std::vector<uint64_t> releases;
+  const model::StackRevision* last = nullptr;
+  for (const store::Row<model::StackRevision>& one : stack.revisions) {
+    const model::Deploy& deploy = one->deploy;
+    if ((deploy.outcome != Outcome::good && deploy.outcome != Outcome::unjudged) ||
+        std::ranges::any_of(one->services, is_stopped))
+      continue;
+    if (one->rollback_to == 0 && (deploy.begun_at || deploy.outcome == Outcome::unjudged) &&
+        !(last && last->services == one->services))
+      releases.push_back(one->number);
+    last = one.get();
+  }
+  return releases;
+}
+
 // Erases the oldest revision that is no way back, and the config and secret versions that no other revision uses.
 // A failed deploy adds two revisions, so by age alone a few of those would push all releases out.
 void drop_oldest(store::Draft& draft, Stack stack) {
   constexpr size_t kReleasesKept = kStackRevisionsMax / 2;
   std::set<uint64_t> kept = {stack.revisions.back()->deploy.base};
-  size_t good = 0, releases = 0;
-  for (auto next = stack.revisions.rbegin(); next != stack.revisions.rend(); ++next) {
-    const model::StackRevision& one = **next;
-    if (one.deploy.outcome != Outcome::good && one.deploy.outcome != Outcome::unjudged) continue;
-    const auto is_stopped = [](const model::ServiceSpec& spec) { return spec.settings.is_stopped; };
-    const bool is_release = one.rollback_to == 0 && std::ranges::none_of(one.services, is_stopped);
-    const bool is_last_good = one.deploy.outcome == Outcome::good && ++good == 1;
-    if ((is_release && ++releases <= kReleasesKept) || is_last_good) kept.insert(one.number);
-  }
+  const std::vector<uint64_t> releases = releases_of(stack);
+  kept.insert(releases.end() - static_cast<ptrdiff_t>(std::min(releases.size(), kReleasesKept)),
+              releases.end());
+  const auto is_good = [](const auto& one) { return one->deploy.outcome == Outcome::good; };
+  const auto last_good = std::find_if(stack.revisions.rbegin(), stack.revisions.rend(), is_good);
+  if (last_good != stack.revisions.rend()) kept.insert((*last_good)->number);
   const auto oldest = std::ranges::find_if(
       stack.revisions, [&](const auto& one) { return !kept.contains(one->number); });
   std::rotate(stack.revisions.begin(), oldest, oldest + 1);
@@ -129,6 +144,7 @@ class StackSwitch {
       draft_.put(std::move(newest));
     }
     begin_judging(recorded, up);
+    if (restored != 0) note_undone(recorded);
     for (Stack stack = read_stack(draft_, change_.stack);
          stack.revisions.size() > kStackRevisionsMax; stack = read_stack(draft_, change_.stack))
       drop_oldest(draft_, stack);
@@ -163,6 +179,23 @@ class StackSwitch {
     }
     set_deploy(*stack.revisions.back(), std::move(deploy));
     return read_stack(draft_, change_.stack);
+  }
+
+  // What a person has taken back is no way back any more. The leader may take back only some of it.
+  void note_undone(const Stack& recorded) {
+    if (!judges_ || before_.revisions.empty() ||
+        before_.revisions.back()->deploy.outcome == Outcome::rolled_back ||
+        read_stack(draft_, change_.stack).newest() == recorded.newest())
+      return;
+    for (const store::Row<model::StackRevision>& one : recorded.revisions) {
+      model::StackRevision revision = *draft_.get(one->id);
+      if (revision.number <= change_.rollback_to || revision.rollback_to != 0 ||
+          revision.deploy.outcome != Outcome::good)
+        continue;
+      revision.deploy.outcome = Outcome::rolled_back;
+      revision.deploy.kept.clear();
+      draft_.put(std::move(revision));
+    }
   }
 
   bool has_failing_site() const {

@@ -258,7 +258,7 @@ bool Updater::Pass::counts_as_failure(const Failure& failure) {
   const bool did_its_work = restart && restart->condition != model::RestartCondition::any && task &&
                             task->status.state == model::TaskState::complete &&
                             task->served_ports.empty();
-  return is_ours && !ran_long_enough && !did_its_work;
+  return is_ours && !ran_long_enough && !did_its_work && !(task && task->status.interrupted);
 }
 
 // Counts the newly failed tasks, and returns whether the update has exceeded its maximum failure

@@ -40,7 +40,8 @@ constexpr model::Nanoseconds kStartTimeMin = std::chrono::minutes(1);
 constexpr size_t kSlotsExaminedMax = 32;
 
 bool has_failed(const Task& task) {
-  return task.status.state == TaskState::failed || task.status.state == TaskState::rejected;
+  return (task.status.state == TaskState::failed && (!task.status.interrupted || task.gave_up)) ||
+         task.status.state == TaskState::rejected;
 }
 
 void put_in(std::set<model::Slot>& slots, model::Slot slot, bool belongs) {
@@ -124,7 +125,7 @@ class Judge::Reading {
     const model::TaskStatus& status = task->status;
     const bool is_wanted = task->wanted() && !task->ended();
     const bool serves = is_wanted && status.state == TaskState::running && !status.is_unhealthy() &&
-                        !store::is_silent(view_, task->node);
+                        !status.interrupted && !store::is_silent(view_, task->node);
     if (!service_.job && match_.outdated(*task)) {
       is.has_old |= is_wanted;
       is.old_serves |= serves;
@@ -279,7 +280,10 @@ class Judge::Reading {
         (terms.restarts_any && has_sidecars(view_, service_)))
       return {};
     if (status.applied_at < terms.since) return terms.since + kClosedPortMax;
-    return terms.taken_ports.empty() ? model::WallTime() : status.applied_at + kStrayPortMax;
+    if (!terms.taken_ports.empty()) return status.applied_at + kStrayPortMax;
+    // It was ready, and has closed the port since.
+    return slot.next->served_ports.empty() ? model::WallTime()
+                                           : status.applied_at + kStartTimeMin + kClosedPortMax;
   }
 
   uint64_t slots_wanted() const {

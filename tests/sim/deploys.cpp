@@ -179,7 +179,10 @@ class Telling {
       check(is_good(image) || program_of(image) == "hangs", "a database that has crashed is kept");
       ++counts["databases kept"];
     }
-    check(images() == expected, "the last good version isn't what runs");
+    std::map<std::string, std::string> present = images();
+    if (!is_all_good && present.contains("app_migrate") && spared_.contains(present["app_migrate"]))
+      present["app_migrate"] = expected["app_migrate"];
+    check(present == expected, "the last good version isn't what runs");
     last_good_ = expected;
   }
 
@@ -219,12 +222,15 @@ class Telling {
                    task.slot.str(), image, model::task_state_name(next));
       model::TaskStatus status{
           .state = next, .timestamp = world_.now(), .container = task.status.container};
+      if (next == TaskState::running && task.service_name == "app_migrate") spared_.insert(image);
       if (next == TaskState::starting) status.container.emplace();
       if (next == TaskState::failed)
         status.conditions.set({model::ConditionKind::failed, "exit 1"});
       world_.report_status(task, status);
       settle();
     };
+    if (state == TaskState::running && task.service_name == "app_migrate")
+      check(task.wanted() || newest()->rollback_to == 0, "a rollback cuts a migration short");
     if (!task.wanted()) return report(TaskState::shutdown);
     if (state < TaskState::ready) return report(TaskState::ready);
     if (state == TaskState::ready && task.desired == TaskState::running) {
@@ -252,7 +258,9 @@ class Telling {
   std::map<std::string, std::string>
       last_good_;                   // or the last image that has run on the database's files
   std::set<std::string> finished_;  // the images with which app_migrate has
-  uint64_t judged_ = 0;             // the last revision
+  std::set<std::string>
+      spared_;           // those with which it has been at work, so a rollback may leave them
+  uint64_t judged_ = 0;  // the last revision
   std::string history_;
 };
 

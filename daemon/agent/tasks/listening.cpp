@@ -231,11 +231,13 @@ bool TaskController::has_closed_ports() const {
 
 asio::awaitable<void> TaskController::check_ports() {
   const bool was_warned = has_closed_ports();
-  // A program may close a required port for a moment, so only a change of the spec finds fault with that.
-  const bool may_find_fault = std::exchange(ports_due_, false) || was_warned;
   const base::MonoTime now = base::mono_time();
   if (!first_port_look_) first_port_look_ = now;
   const model::Nanoseconds age = now - *first_port_look_;
+  // A program may close a required port for a moment, so only a change of the spec finds fault with that. A new
+  // version's server may also die early, under a script that goes on.
+  const bool is_on_trial = age < kLookPauseMax && !stored_.assigned.task.served_ports.empty();
+  const bool may_find_fault = std::exchange(ports_due_, false) || was_warned || is_on_trial;
   next_port_look_.reset();
   if (tells_its_ports() && (age < kLookPauseMax || stored_.status.listening_ports.empty()))
     next_port_look_ = now + std::clamp<model::Nanoseconds>(age / 4, kLookPauseMin, kLookPauseMax);

@@ -276,6 +276,20 @@ bool has_overlapped(const requests::Stack& stack, const std::string& service) {
   return false;
 }
 
+// Adds what to know about a service that a deploy gives new tasks.
+void note_update(const store::View& after, const requests::Stack& before,
+                 const model::Service& service, nlohmann::json& notes) {
+  const store::Row<model::ServiceSpec> spec = after.spec_of(service);
+  const auto* mode = std::get_if<model::Replicated>(&spec->mode);
+  if (spec->settings.is_stopped) return;
+  if (mode && mode->replicas == 0) {
+    notes += service.name + " has 0 replicas, so this deploy doesn't try its new version";
+  } else if (update::starts_first_by_default(after, service) &&
+             !has_overlapped(before, service.name)) {
+    notes += service.name + (has_unnamed_data(after, service) ? kGapNote : kOverlapNote);
+  }
+}
+
 // `present` is the service before the rollback, or null.
 void warn_of_rollback(const store::View& store, const model::Service* present,
                       const model::Service& service, const model::ServiceSpec& spec,
@@ -339,9 +353,8 @@ Result<StackPreview> preview_change(const store::View& store, const Asker& asker
     const std::string action = changes.back()["Action"];
     if (action == "keep") continue;
     switches = switches || action != "retry";
-    if (action == "update" && changes.back().contains("Restarts") && change.rollback_to == 0 &&
-        update::starts_first_by_default(draft, service) && !has_overlapped(before, spec.name))
-      json["Notes"] += spec.name + (has_unnamed_data(store, service) ? kGapNote : kOverlapNote);
+    if (action == "update" && changes.back().contains("Restarts") && change.rollback_to == 0)
+      note_update(draft, before, service, json["Notes"]);
     Status may = model::may_use_host(principal, model::host_access(spec));
     if (const auto& present = before.services[spec.name]; may && present)
       may = may_change_service(principal, store, *present);
@@ -364,6 +377,7 @@ Result<StackPreview> preview_change(const store::View& store, const Asker& asker
   }
   json["Revision"] = after.newest();
   json["Before"] = after.newest() - (switches ? 1 : 0);
+  json["RollbackTo"] = change.rollback_to;
   json["Base"] = std::to_string(change.base);
   json["Warnings"] = warnings;
   json["KnownNotes"] =

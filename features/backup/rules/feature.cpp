@@ -81,7 +81,7 @@ std::string assess_backups(const store::View& view, model::WallTime now,
     warn("runs", "a backup is overdue", why);
   const std::string minute = second_text(state.succeeded_at).substr(0, 16);
   return (state.succeeded_at ? "the last complete one is from " + minute + " UTC"
-                             : "none is complete yet") +
+                             : "none of the whole cluster is complete yet") +
          (state.running_on ? "; one is running" : "") +
          (state.progress.empty() ? "" : " (" + state.progress + ")");
 }

@@ -346,15 +346,21 @@ std::string unfinished_restore_advice(const std::string& options) {
 }
 
 Status check_covered(const store::View& view, const std::string& stack) {
+  bool opts_out = false, saves_any = false;
   for (const Holding& holding : holdings(view)) {
-    if (std::ranges::count(holding.item.mounts, stack, &model::ServiceMount::stack) > 0 &&
-        is_uncovered(view, holding))
+    if (std::ranges::count(holding.item.mounts, stack, &model::ServiceMount::stack) == 0) continue;
+    if (is_uncovered(view, holding))
       return fail(ErrorKind::precondition,
                   holding.item.name +
                       " isn't a node's own, so it is saved only by a label; first deploy its "
                       "service with the label skep.backup=pause, or skep.backup=off");
+    opts_out |= holding.item.method == Method::off;
+    saves_any |= holding.item.is_saved();
   }
-  return {};
+  if (saves_any || !opts_out) return {};
+  return fail(
+      ErrorKind::precondition,
+      "all of the stack's data has the label skep.backup=off; remove that, or leave out --backup");
 }
 
 void keep_stack(SavePlan& plan, const std::string& stack) {

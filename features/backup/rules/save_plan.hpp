@@ -78,7 +78,8 @@ bool has_running_restore(const store::View& view, const model::Operation& mark);
 // Says what an unfinished restore means, and how to end it. `options` select its backup and volumes.
 std::string unfinished_restore_advice(const std::string& options);
 
-// Refuses a stack with data that is saved only by a label, and has none. Errors: precondition.
+// Refuses a stack with data that is saved only by a label, and has none, or of which nothing would be saved.
+// Errors: precondition.
 Status check_covered(const store::View& view, const std::string& stack);
 
 // Leaves only the moments in `plan` with data that the stack's services mount.

@@ -54,15 +54,20 @@ def test_a_deploy_saves_its_stacks_data_first_and_a_rollback_says_how_to_restore
 
 def test_a_deploy_with_a_backup_is_refused_if_that_would_leave_a_share_out(repository, tmp_path):
     def deploy(flags="", labels=None, **options):
-        share = {"driver_opts": {"type": "none", "o": "bind", "device": str(tmp_path)}, "labels": {"skep.shared": "true"}}
+        share = {"driver_opts": {"type": "none", "o": "bind", "device": str(folder)}, "labels": {"skep.shared": "true"}}
         db = {"image": BUSYBOX, "command": "sleep 1d", "stop_signal": "KILL", "volumes": ["data:/data"], "labels": labels or {},
               "deploy": {"update_config": {"monitor": "100ms"}}}
         return node1.skep(f"stack deploy {flags} -c - shared", input=json.dumps({"services": {"db": db}, "volumes": {"data": share}}), **options)
 
+    folder = tmp_path / "share"
+    folder.mkdir()
     deploy()
     deploy("--backup", fails="nothing was deployed.*shared_data .* skep.backup=pause")
     deploy(labels={"skep.backup": "off"})
-    deploy("--backup", labels={"skep.backup": "off"})
+    deploy("--backup", labels={"skep.backup": "off"}, fails="leave out --backup")
+    deploy(labels={"skep.backup": "pause"})
+    deploy("--backup", labels={"skep.backup": "pause"})
+    assert list(repository.saved()) == ["shared_data"]
 
 
 def test_a_pinned_backup_of_a_bound_folder_fills_a_staging_copy_and_is_removed(repository, tmp_path):

@@ -216,7 +216,7 @@ def test_an_update_with_a_wrong_port_fails_and_loses_no_request(sites, order, ac
                    "--label-add", "skep.progress-deadline=15s", "--update-failure-action", action, "typo_web")
         eventually(state, "paused" if action == "pause" else "rollback_completed")
         if action == "pause":
-            eventually(lambda: node1.skep("service ps --no-trunc typo_web"), Matching("Running.* port for skep.https: 8001"))
+            eventually(lambda: node1.skep("service ps --no-trunc typo_web"), Matching("listens on port 8000, but not on container port 8001"))
             node1.skep("service update -d --label-add skep.https=typo.test:8000 --label-rm skep.progress-deadline typo_web")
             eventually(state, "completed")
     node1.skep("stack rm typo")

@@ -9,6 +9,7 @@ import time
 
 import pytest
 
+import images
 from harness import Matching, Repeated, containing, eventually, node1, run
 from receivers import Webhooks
 from sites import Sites, Visitor, deploy, push_site, site
@@ -90,6 +91,17 @@ def test_with_the_label_the_old_version_comes_back(sites):
         eventually(lambda: crowd.last, (200, "one /"), within_s=60)
         print(f"the old version served after {time.monotonic() - began:.0f} s")
     assert node1.get("/skep/v1/stacks/undone/history")[1]["Why"] == Matching(r"^undone_web fails \d+ % of requests$")
+
+
+def test_a_deploy_says_what_keeps_a_site_from_starting_first_or_from_being_tried(sites):
+    keys = {"image": "cached", "command": ["sh", "-c", "echo >/cache/file; exec python3 /app/main.py"]}
+    images.push("notes", "cached", {"Volumes": {"/cache": {}}, "Healthcheck": None}, {"/app/main.py": images.source("echo_site.py")})
+    release("cached", "one", keys=keys)
+    eventually(lambda: node1.get("/skep/v1/volume-records"))
+    assert "skep.anonymous-volumes=remove" in release("cached", "two", keys=keys)
+    node1.skep("service scale -d cached_web=0")
+    assert "doesn't try its new version" in release("cached", "three", keys=keys)
+    node1.skep("stack rm --volumes cached")
 
 
 def test_a_request_waits_for_a_task_that_is_slow_to_get_healthy(sites):

@@ -346,3 +346,49 @@ def test_the_label_counts_if_it_is_added_after_the_deploy_and_takes_an_image_off
     project.services["web"] |= {"image": "httpd:2.4.35", "command": "sleep 600", "healthcheck": {"test": "false", "interval": "1s"}}
     project.services["web"]["labels"]["skep.rollback-within"] = "10m"
     assert "stays on" not in project.deploy("--timeout 5s", fails="rolled back to revision 3")
+
+
+@pytest.mark.endurance
+@pytest.mark.parametrize("order", ["stop-first", "start-first"])
+def test_a_node_that_crashes_under_a_starting_task_fails_no_deploy(project, order):
+    project.service("web", command=serving("one"), expose=[80], on=node3)
+    project.services["web"]["deploy"]["update_config"]["order"] = order
+    project.deploy()
+    project.services["web"]["command"] = serving("two", pause_s=6)
+    abandon_deploy(project, "two")
+    eventually(lambda: node1.tasks(f"{project.name}_web", "starting"))
+    node3.playground("crash")
+    eventually(lambda: node1.state_of(node3), "down")
+    node3.playground("start")
+    eventually(lambda: "running" not in outcomes(project))
+    assert outcomes(project) == ["good", "good"], node1.skep("stack history", project.name, stderr=STDOUT)
+
+
+@pytest.mark.endurance
+def test_a_server_that_dies_under_its_script_fails_the_deploy(project):
+    project.service("web", command=serving("one"), ports=["8105:80"], deploy={"update_config": {"monitor": "6s"}})
+    project.deploy()
+    project.services["web"]["command"] = "sh -c 'httpd -f -h /tmp & sleep 2; kill $$!; sleep 600'"
+    project.deploy(fails="has failed: .*doesn't listen.*rolled back to revision 1")
+    assert get(node1.address, 8105) == "one"
+
+
+@pytest.mark.endurance
+def test_a_rollback_neither_cuts_work_short_nor_repeats_it_with_a_short_history(project):
+    def work(name, script, **keys):
+        project.service(name, "data:/data", command=f"sh -c '({script}) >>/data/log'", **keys)
+
+    project.volumes = {"data": {}}
+    project.service("reader", "data:/data")
+    work("quick", "echo quick1", restart="no")
+    work("slow", "echo slow1", restart="no")
+    node1.skep("swarm update --task-history-limit 1")
+    project.deploy()
+    work("quick", "echo quick2", restart="no")
+    work("slow", "sleep 15; echo slow2", restart="no")
+    work("job", "sleep 15; echo job")
+    project.services["job"]["deploy"]["mode"] = "replicated-job"
+    project.service("web", command="sh -c 'sleep 1; exit 3'", deploy={"restart_policy": {"delay": "100ms"}})
+    project.deploy(fails="web has failed.*rolled back to revision 1")
+    node1.skep("swarm update --task-history-limit 5")
+    eventually(lambda: sorted(project.run("reader", "cat /data/log")[0].split()), ["job", "quick1", "quick2", "slow1", "slow2"])

@@ -156,6 +156,20 @@ TEST_CASE_METHOD(StackWorld, "failed deploys don't push the releases out of the 
   CHECK(roll_back() == "stack app has no earlier revision");
 }
 
+TEST_CASE_METHOD(StackWorld, "a release that a person has undone is no way back, however old") {
+  for (const char* image : {"web:1", "web:2", "web:3", "web:4"}) {
+    web().task.container.image = image;
+    REQUIRE(deploy() == "");
+    if (stack().newest() > 2) REQUIRE(roll_back() == "");
+  }
+  for (size_t round = 0; round < requests::kStackRevisionsMax; ++round) {
+    REQUIRE(apply(requests::plan_state(store(), "app", requests::StackState::stopped)) == "");
+    REQUIRE(apply(requests::plan_state(store(), "app", requests::StackState::started)) == "");
+  }
+  REQUIRE(roll_back() == "");
+  CHECK(stored("app_web").task.container.image == "web:1");
+}
+
 TEST_CASE_METHOD(StackWorld,
                  "a replica that is down with a failing check doesn't wait for the timeout") {
   using namespace std::chrono_literals;
