@@ -95,7 +95,7 @@ def test_with_the_label_the_old_version_comes_back(sites):
 
 def test_a_deploy_says_what_keeps_a_site_from_starting_first_or_from_being_tried(sites):
     keys = {"image": "cached", "command": ["sh", "-c", "echo >/cache/file; exec python3 /app/main.py"]}
-    images.push("notes", "cached", {"Volumes": {"/cache": {}}, "Healthcheck": None}, {"/app/main.py": images.source("echo_site.py")})
+    images.push("notes", "cached", {"Volumes": {"/cache": {}}, "User": "", "Healthcheck": None}, {"/app/main.py": images.source("echo_site.py")})
     release("cached", "one", keys=keys)
     eventually(lambda: node1.get("/skep/v1/volume-records"))
     assert "skep.anonymous-volumes=remove" in release("cached", "two", keys=keys)
