@@ -39,7 +39,7 @@ def deploy(tag):
     for app in ("mariadb", "wordpress"):
         more_images.push(app, tag, {"/build": tag})
     printed = node1.skep("stack deploy -c - blog", input=BLOG.replace("TAG", tag), stderr=STDOUT, timeout_s=700)
-    assert printed.count("note:") == printed.count("note: blog_wordpress starts its new task before")
+    assert printed.count("note:") == printed.count("note: blog_wordpress has files in an anonymous volume")
     assert [node1.exec(f"blog_{name}.1", "cat /build") for name in ("db", "wordpress")] == [tag, tag]
 
 
