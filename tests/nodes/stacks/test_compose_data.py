@@ -136,7 +136,7 @@ def test_the_advice_on_changing_the_label_for_anonymous_volumes_keeps_the_data(c
     assert files_after("volume restore --stop --replace", new, tmp_path / "backup") == "kept"
     assert warnings({"skep.anonymous-volumes": "remove", "skep.volumes": "pin"}) == [advice]
     assert files_after("service update -d --force notes") == ""
-    assert files_after(advice.split("`")[1].removeprefix("docker "), "-d") == "kept"
+    assert files_after(advice.split("`")[1].removeprefix("skep "), "-d") == "kept"
 
 
 def test_a_replaced_machine_runs_only_the_replicas_whose_data_it_has(new_cluster, tmp_path):
