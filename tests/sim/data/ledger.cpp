@@ -338,7 +338,12 @@ void Ledger::follow_loss(model::NodeId node) {
   for (const auto& [id, container] : machines_.containers) {
     const store::Row<model::Task> task = view().task(id);
     for (const auto& [mount, place] : container.mounts) {
-      if (place.node != node || !task || !model::is_unwritten(task->status, place.name)) continue;
+      if (place.node != node || !task) continue;
+      if (!model::is_unwritten(task->status, place.name)) {
+        stacks_with_data_.insert(
+            container.spec->owner);  // before its node's first look, a folder may have some
+        continue;
+      }
       release(machines_.disks.at(place));
       abandon_writers(place);
     }
