@@ -136,7 +136,7 @@ def test_services_break():
         create("nowhere", "--constraint node.labels.no==such")
         node1.skep("service create -d --name greedy --limit-memory 16m --restart-delay 3s busybox:1.28.3 "
                    "dd if=/dev/zero of=/dev/null bs=1G")
-        node1.skep("service update -d --no-resolve-image --image no-such:1 web")
+        node1.skep("service update -d --update-failure-action pause --no-resolve-image --image no-such:1 web")
     with fires(HttpsProblem="shop.test"):  # no CA is set up
         node1.skep("network create -d overlay sites")
         create("shop", "--network sites --label skep.https=shop.test")
