@@ -215,7 +215,7 @@ def test_the_migration_outlives_its_managers(site):
 @after(test_the_migration_outlives_its_managers)
 def test_an_old_manager_refuses_the_new_state_and_leaves_it(site):
     install(node3, "old")
-    refusal = r"too old to be a manager of its cluster \(.*feature level is 12, this skep reads up to 10\): install the version"
+    refusal = rf"too old to be a manager of its cluster \(.*feature level is {NEW_LEVEL}, this skep reads up to {OLD_LEVEL}\): install the version"
     eventually(lambda: node3.skep("service ls", fails=refusal))
     before = raft_files(node3)
     node3.restart()
