@@ -62,6 +62,7 @@ nav:
       - guides/monitor.md
       - guides/back-up.md
       - guides/standby.md
+      - guides/unattended.md
       - guides/move-a-volume.md
       - guides/replace-a-manager.md
       - guides/restore-a-snapshot.md
@@ -81,7 +82,7 @@ nav:
       - Applications:
           [reference/compose.md, reference/deploys.md, reference/stacks.md, reference/secrets.md, reference/registries.md, reference/images.md,
            reference/run.md, reference/containers.md]
-      - Networks: [reference/networks.md, reference/https.md, reference/https-rules.md, reference/https-proxy.md, reference/node-networks.md, reference/macvlan.md]
+      - Networks: [reference/networks.md, reference/addresses.md, reference/https.md, reference/https-rules.md, reference/https-proxy.md, reference/node-networks.md, reference/macvlan.md]
       - Storage:
           [reference/volumes.md, reference/backups.md, reference/cluster-backups.md, reference/standby.md, reference/cluster-volumes.md, reference/ceph.md, reference/csi.md,
            reference/volume-plugins.md]

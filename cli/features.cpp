@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/features.hpp"
 
+#include "features/address/feature.hpp"
 #include "features/backup/feature.hpp"
 #include "features/https/feature.hpp"
 #include "features/image_notices/feature.hpp"
@@ -15,7 +16,7 @@ namespace skep {
 const std::vector<const CliFeature*>& cli_features() {
   static const std::vector<const CliFeature*> all = {
       &https::kCli,   &backup::kCli,  &one_off::kCli,       &notify::kCli,
-      &plugins::kCli, &standby::kCli, &image_notices::kCli,
+      &plugins::kCli, &standby::kCli, &image_notices::kCli, &address::kCli,
   };
   return all;
 }

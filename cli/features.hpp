@@ -51,12 +51,22 @@ struct CliFeature {
   Status (*after_deploy)(const cli::Daemon& daemon, const Deployed& deployed) = nullptr;
   // Prints what an upgrade to a version with this feature level will change, before any node restarts.
   Status (*before_upgrade)(const cli::Daemon& daemon, int64_t feature_level) = nullptr;
+  // Leads visitors away from a node, which is an id, before skepd restarts there or the machine stops. Blocks.
+  enum class Outage : uint8_t { of_skepd, of_machine };
+  Status (*spare_node)(const cli::Daemon& daemon, const std::string& node, Outage outage) = nullptr;
   const VolumeKeeper* volume_keeper = nullptr;
 };
 
 // The features of this program: see features.cpp.
 const std::vector<const CliFeature*>& cli_features();
-// Those of them that are set.
+inline Status spare_node(const cli::Daemon& daemon, const std::string& node,
+                         CliFeature::Outage outage) {
+  for (const CliFeature* feature : cli_features()) {
+    if (feature->spare_node) SKEP_TRY(feature->spare_node(daemon, node, outage));
+  }
+  return {};
+}
+// The volume keepers of those that have one.
 inline std::vector<const VolumeKeeper*> volume_keepers() {
   std::vector<const VolumeKeeper*> all;
   for (const CliFeature* feature : cli_features()) {

@@ -33,7 +33,7 @@ skep_library(skep_planner
   SOURCES
     requests/feature_level.cpp requests/file_requests.cpp requests/image_requests.cpp requests/network_requests.cpp
     requests/job_requests.cpp requests/joins.cpp requests/node_claims.cpp requests/recovery.cpp requests/requests.cpp requests/rollout_requests.cpp
-    requests/deploys.cpp requests/stack_plans.cpp requests/stack_requests.cpp requests/stack_rights.cpp requests/user_requests.cpp requests/volume_requests.cpp
+    requests/deploys.cpp requests/stack_plans.cpp requests/stack_requests.cpp requests/stack_rights.cpp requests/system_jobs.cpp requests/user_requests.cpp requests/volume_requests.cpp
     planner/addresses.cpp planner/data_paths.cpp planner/deadlines.cpp planner/dependencies.cpp planner/deploys.cpp planner/evictions.cpp
     planner/feature_level.cpp planner/log_nodes.cpp planner/node_keys.cpp planner/placement.cpp planner/planner.cpp
     planner/restarts.cpp

@@ -3,6 +3,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <boost/asio/awaitable.hpp>
 #include <initializer_list>
 #include <memory>
 #include <span>
@@ -14,6 +15,9 @@
 namespace boost::asio {
 class io_context;
 }
+namespace skep::agent {
+struct Container;
+}
 namespace skep::api {
 class Exposition;
 struct Context;
@@ -21,6 +25,9 @@ struct Route;
 }  // namespace skep::api
 namespace skep::async {
 class CoroutineGroup;
+}
+namespace skep::netcheck {
+struct NodeReport;
 }
 namespace skep::manager {
 class LeaderClient;
@@ -53,6 +60,11 @@ struct ShippedImage {
   const char* file;  // an archive of under 20 MB in the drivers' folder, as `docker save` writes it
 };
 
+// The folders of this node: for what outlasts a reboot, for what doesn't, and with the features' programs.
+struct NodeFolders {
+  std::string data, run, programs;
+};
+
 struct DaemonFeature {
   const model::FeatureRules* rules;                           // never null
   const std::initializer_list<api::Route>* routes = nullptr;  // an api::Routes
@@ -63,6 +75,13 @@ struct DaemonFeature {
   // Called on every node when its API starts. Starts coroutines in `group`, which ends with the API.
   void (*start_with_api)(api::Context& context, async::CoroutineGroup& group) = nullptr;
   std::span<const ShippedImage> images{};
+  // Adds its findings to those of `skep net check`, on the manager that has checked these nodes.
+  boost::asio::awaitable<void> (*check_network)(
+      api::Context& context, std::vector<netcheck::NodeReport>& reports) = nullptr;
+  // Called before the process of any container starts. Its network is ready, and the API lists it. An error stops that
+  // start, and `unavailable` has it tried again.
+  boost::asio::awaitable<Status> (*before_start)(
+      NodeFolders folders, std::shared_ptr<const agent::Container> container) = nullptr;
 };
 
 // The features of this program: see features.cpp. Tests that link no list get an empty one, from

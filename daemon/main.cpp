@@ -116,6 +116,7 @@ api::Options api_options(const base::Config& config, const std::string& hostname
   options.bridge_pools = config.bridge_pools;
   options.names = config.api_names;
   options.programs_dir = membership::program_among_plugins("");
+  options.run_dir = config.run_dir;
   options.admin_socket = config.api_socket;
   return options;
 }

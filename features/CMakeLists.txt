@@ -1,6 +1,7 @@
 # Each folder here is a feature. The .cpp files in its rules/, daemon/ and cli/ become three libraries, so it needs no
 # build file. A program takes from them only what its list of features names. The files in its job/, if
 # it has one, become the program skep-NAME, which is installed beside the drivers for skepd to start.
+# So do those in its companion/, for a program that outlives skepd.
 link_libraries(fmt::fmt)
 find_package(nlohmann_json REQUIRED)
 if(SKEP_COVERAGE)
@@ -24,6 +25,10 @@ if(SKEP_CLIENT)
 endif()
 
 find_package(CURL 7.85 REQUIRED)  # for the jobs; one that doesn't call it doesn't load it
+find_package(OpenSSL REQUIRED)
+pkg_check_modules(SKEP_FEATURE_NFTABLES REQUIRED IMPORTED_TARGET libnftables)
+set(job_uses ${cli_uses} CURL::libcurl)
+set(companion_uses skep_base nlohmann_json::nlohmann_json OpenSSL::Crypto PkgConfig::SKEP_FEATURE_NFTABLES)
 foreach(part rules daemon cli)
   add_library(skep_all_feature_${part} INTERFACE)
 endforeach()
@@ -47,18 +52,21 @@ foreach(header ${headers})
       string(APPEND entries "&${name}::kRules, ")
     endif()
   endforeach()
-  file(GLOB sources CONFIGURE_DEPENDS ${folder}/job/*.cpp)
-  if(sources)
+  foreach(part job companion)
+    file(GLOB sources CONFIGURE_DEPENDS ${folder}/${part}/*.cpp)
+    if(NOT sources)
+      continue()
+    endif()
     set(SKEP_HEADERS ${cli_headers})
-    list(REMOVE_ITEM sources ${folder}/job/main.cpp)
-    skep_library(skep_${name}_job SOURCES ${sources} LINK ${own_rules} ${cli_uses} CURL::libcurl)
-    add_executable(skep-${name} ${folder}/job/main.cpp)
-    target_link_libraries(skep-${name} PRIVATE skep_${name}_job)
+    list(REMOVE_ITEM sources ${folder}/${part}/main.cpp)
+    skep_library(skep_${name}_${part} SOURCES ${sources} LINK ${own_rules} ${${part}_uses})
+    add_executable(skep-${name} ${folder}/${part}/main.cpp)
+    target_link_libraries(skep-${name} PRIVATE skep_${name}_${part})
     target_link_options(skep-${name} PRIVATE -Wl,--as-needed)
     set_target_properties(skep-${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${SKEP_PLUGIN_OUTPUT_DIRECTORY})
     skep_warnings(skep-${name})
     add_dependencies(skep_feature_jobs skep-${name})
-  endif()
+  endforeach()
 endforeach()
 
 # Tests of the core link skep_test_features: a list of all features' rules, without their other parts.

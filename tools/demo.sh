@@ -16,6 +16,7 @@ export PATH=$path:$PATH SKEP_PLAYGROUND_DIR=${SKEP_PLAYGROUND_DIR:-/var/lib/skep
 export DOCKER_HOST=unix://$SKEP_PLAYGROUND_DIR/node1/skep.sock
 records=$SKEP_PLAYGROUND_DIR/node1/demo  # also marks the playground as the demo's
 htdocs=/usr/local/apache2/htdocs
+address=10.77.0.100
 step_limit_s=120
 request_limit_s=5
 request_interval_s=0.1
@@ -100,10 +101,10 @@ stop_client_and_report() {
     { sent[$1]++; all++; if ($3 > slowest[$1]) slowest[$1] = $3 }
     $2 != 0 { failed[$1]++; failures++; reason[$1] = "   " $4 }
     END {
-      printf "%-28s %8s %8s %10s\n", "STEP", "REQUESTS", "FAILED", "SLOWEST"
+      printf "%-30s %8s %8s %10s\n", "STEP", "REQUESTS", "FAILED", "SLOWEST"
       for (i = 1; i <= count; i++) {
         s = steps[i]
-        if (sent[s]) printf "%-28s %8d %8d %7d ms%s\n", s, sent[s], failed[s], 1000 * slowest[s], reason[s]
+        if (sent[s]) printf "%-30s %8d %8d %7d ms%s\n", s, sent[s], failed[s], 1000 * slowest[s], reason[s]
       }
       printf "%d of %d requests failed.\n", failures, all
     }' "$records/steps" "$records/requests"
@@ -150,6 +151,27 @@ publish_and_change() {
   show_replicas
 }
 
+has_btrfs() { grep -qw btrfs /proc/filesystems && type -P mkfs.btrfs >/dev/null && (: <>/dev/loop-control) 2>/dev/null; }
+is_armed() { [[ $(skep standby ls --format '{{.Auto}}' 2>/dev/null) == armed ]]; }
+orders() { nsenter --net=/run/netns/skep-net curl -q -fs --noproxy '*' --max-time 1 "http://$address:8081/orders"; }
+
+# Both end up on node2, which then loses power.
+prepare_for_the_night() {
+  step "Add a database and an address"
+  show skep address add shop --ip $address --lan
+  show skep address move shop node2
+  has_btrfs || { echo "Skipped the database: its copy needs btrfs and a loop device."; return; }
+  echo "A web server with a volume plays the database."
+  skep node update --availability pause node3 >/dev/null
+  show skep service create -q --name db --publish 8081:80 --mount source=orders,target=$htdocs --constraint node.role==worker \
+    --label skep.standby=1m --label skep.standby.promote-after=10s --update-monitor 100ms httpd:2.4.35
+  show skep exec db.1 sh -c "echo Three apples. >$htdocs/orders"
+  skep node update --availability active node3 >/dev/null
+  await "the standby copy" is_armed
+  show skep standby ls
+  has_database=yes
+}
+
 lose_a_node_and_roll_back() {
   local cut_ms
   step "Cut the power of node2"
@@ -157,6 +179,10 @@ lose_a_node_and_roll_back() {
   show skep playground crash 2
   await "six replicas on the other nodes" has_healed
   echo "Six replicas run again after $(($(date +%s%3N) - cut_ms)) ms."
+  if [[ ${has_database:-} ]]; then
+    await "the database at $address" orders
+    echo "The database answers at $address again after $(($(date +%s%3N) - cut_ms)) ms. Nobody has typed anything."
+  fi
   show skep node ls
   show_replicas
   step "Bring node2 back"
@@ -206,6 +232,7 @@ TEXT
 form_the_cluster
 deploy_a_stack
 publish_and_change
+prepare_for_the_night
 lose_a_node_and_roll_back
 share_a_volume
 stop_client_and_report

@@ -38,8 +38,9 @@ LAYERS = [
     (r"(daemon|cli)/features\.cpp", r"features/(?!\w+/feature\.hpp)", "a list needs only each feature's feature.hpp"),
     (r"features/\w+/rules/", r"(compose|daemon|cli|sdk|lib|plugins|tests|skep)/|features/\w+/(?!rules/|feature\.hpp)",
      "a feature's rules are as pure as the core"),
-    (r"features/\w+/daemon/", r"(cli|plugins|tests)/|features/\w+/(cli|job)/|skep/", "this part of a feature belongs to skepd"),
+    (r"features/\w+/daemon/", r"(cli|plugins|tests)/|features/\w+/(cli|job|companion)/|skep/", "this part of a feature belongs to skepd"),
     (r"features/\w+/(cli|job)/", r"(daemon|plugins|tests)/|features/\w+/daemon/", "this part of a feature is a client of skepd"),
+    (r"features/\w+/companion/", r"(cli|plugins|tests)/|daemon/(?!base/)|features/\w+/(daemon|cli)/", "a companion works without skepd"),
     (r"features/\w+/feature\.hpp", r".", "the lists include this file, so it only declares the feature's parts"),
     (r"compose/", rf"(daemon|cli|sdk|lib|plugins|tests)/|core/(?!{LAYER_0})|fstream", "compose does no I/O, and knows only the model"),
     (r"core/", r"(compose|daemon|cli|sdk|lib|plugins|tests|skep)/", "core must not depend on higher layers"),
@@ -94,6 +95,7 @@ HEAVY_ALLOWED = {
     "sdk/include/skep/cpp/driver.hpp": "header-only for authors; in skepd only drivers/client.cpp includes it",
     "lib/conformance/outcome.hpp": "only cases include it, and they need JSON; other code uses kit.hpp",
     "daemon/api/docker_json/field_table.hpp": "templates over JSON, used inside that folder only",
+    "features/fence/messages.hpp": "the messages between that feature's adapters",
     "features/standby/daemon/wire.hpp": "the messages between that feature's two adapters",
     "features/backup/json.hpp": "templates over JSON, used by that feature's adapters only",
 }
@@ -590,7 +592,7 @@ def check_dead_files(paths):
                 named.add(os.path.normpath(word[1:] if word.startswith("/") else os.path.join(folder, word)))
     included = {name.rsplit("/", 1)[-1] for path in paths if path.endswith(CPP) for _, _, name in includes(path)}
     for path in paths:
-        if path.endswith((".cpp", ".c")) and path not in named and not re.fullmatch(r"features/\w+/(rules|daemon|cli|job)/\w+\.cpp", path):
+        if path.endswith((".cpp", ".c")) and path not in named and not re.fullmatch(r"features/\w+/(rules|daemon|cli|job|companion)/\w+\.cpp", path):
             report(path, 1, "unused file: no CMakeLists.txt names it")
         if path.endswith((".hpp", ".h")) and not path.startswith(("sdk/", "cmake/")) and path.rsplit("/", 1)[-1] not in included:
             report(path, 1, "unused file: nothing includes it")

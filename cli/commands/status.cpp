@@ -32,8 +32,7 @@ std::vector<std::string> texts_of_check(const Json& status, const Json& check) {
     const std::string why = text_at(problem, "/Why");
     texts.push_back(text_at(problem, "/What") + (why.empty() ? "" : ": " + why));
   }
-  if (texts.empty()) texts.push_back(text_at(check, "/Summary"));
-  return texts;
+  return texts.empty() ? model::split(text_at(check, "/Summary"), '\n') : texts;
 }
 
 void print_checks(const Json& status, const StatusOptions& options) {

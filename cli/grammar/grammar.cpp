@@ -404,6 +404,7 @@ int run_command(CommandRecord& command) {
       return report_unknown_option(command, command.given.front());
     }
   }
+  for (std::string& word : command.given) std::erase(word, '\0');
   if (const std::string wrong = wrong_count(command); !wrong.empty()) {
     return report(command, wrong, kExitFailure);
   }
@@ -453,6 +454,8 @@ Command Command::command(std::string_view name, std::string_view about,
   } else {
     child->app->add_option("ARGUMENTS", child->given, "")
         ->expected(0, CLI::detail::expected_max_vector_size - 1);
+    // CLI11 ends a subcommand at "--" unless a positional still lacks its value. This one never gets any.
+    child->app->add_option("REST")->group("");
   }
   record_->children.push_back(std::move(child));
   return Command(*record_->children.back());
@@ -651,8 +654,13 @@ int Grammar::parse_and_run(int argc, char** argv) {
       root_->library_groups[app->get_name()] = app->get_description();
   }
   if (const auto code = refuse_unknown_command(*root_, {argv + 1, argv + argc})) return *code;
+  // CLI11 takes an argument in brackets for a list, so those after "--" get a mark that run_command() removes.
+  Strings words(argv + 1, argv + argc);
+  for (auto word = std::ranges::find(words, "--"); word != words.end(); ++word) {
+    if (word->starts_with('[')) word->push_back('\0');
+  }
   try {
-    root_->app->parse(argc, argv);
+    root_->app->parse(Strings(words.rbegin(), words.rend()));
   } catch (const CLI::RuntimeError& end) {  // a command that runs as CLI11's callback has failed
     return end.get_exit_code();
   } catch (const CLI::CallForHelp& call) {

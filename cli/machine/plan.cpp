@@ -126,7 +126,8 @@ std::string network_problem(const Facts& machine, const Entry& entry, const Clus
   if (machine.is_in_swarm)
     return "it is in a Docker Swarm: run `docker swarm leave` on it, or see `skep import --help`";
   for (const std::string& port :
-       {fmt::format("TCP {}", kManagerPort), fmt::format("UDP {}", cluster.data_path_port)}) {
+       {fmt::format("TCP {}", kManagerPort), fmt::format("UDP {}", kManagerPort),
+        fmt::format("UDP {}", cluster.data_path_port)}) {
     if (machine.ports.contains(port))
       return port + " is in use: stop the program that `ss -lntup` shows for it";
   }

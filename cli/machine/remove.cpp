@@ -172,6 +172,8 @@ struct Removal {
                     moved.error().message + "; or leave the data behind with --abandon-volumes");
       if (!moved) say("WARNING: " + moved.error().message, stderr);
     }
+    if (node.id != last_node)
+      SKEP_TRY(spare_node(manager, node.id, CliFeature::Outage::of_machine));
     SKEP_TRY(drain(manager, machine, node));
     if (node.id == last_node) {
       lock.release();  // while there still is a manager

@@ -62,6 +62,10 @@ class Rolling {
       if (status && !std::exchange(has_begun_, true) && restart_.prepare)
         SKEP_TRY(restart_.prepare());
       if (status && restart_.stops_tasks) status = vacate(nodes[i]);
+      if (status)
+        status = spare_node(
+            manager_, nodes[i].id,
+            restart_.stops_tasks ? CliFeature::Outage::of_machine : CliFeature::Outage::of_skepd);
       if (status) status = machines[i].expect([&] { return lock_.renew(); });
       if (status) {
         pending[i].clear();

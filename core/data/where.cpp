@@ -399,6 +399,18 @@ bool may_be_local(const store::View& view, const model::Mount& mount) {
          storage_of(view, *mount.volume->driver, mount.volume->labels) == model::Storage::local;
 }
 
+bool writes_to_share(const store::View& view, const model::Task& task, const model::Mount& mount,
+                     const std::string& name) {
+  if (mount.read_only || std::ranges::count(task.volumes, name, &model::TaskVolume::name) > 0)
+    return false;
+  if (mount.type == model::MountType::volume && mount.volume && mount.volume->driver) {
+    const model::Storage storage = storage_of(view, *mount.volume->driver, mount.volume->labels);
+    if (storage != model::Storage::local) return storage == model::Storage::shared;
+  }
+  return std::ranges::count(task.status.nonlocal_volumes, name) > 0 ||
+         std::ranges::count(task.expected_shares, name) > 0;
+}
+
 model::IsLocal local_in(const store::View& view) {
   return [&view](const model::Mount& mount) { return may_be_local(view, mount); };
 }

@@ -115,6 +115,9 @@ model::Storage storage_of(const store::View& view, const model::VolumeDriverConf
                           const model::Labels& volume_labels);
 // Like model::may_be_local(), but also knows what the managers say of the mount's driver.
 bool may_be_local(const store::View& view, const model::Mount& mount);
+// Whether the task's mount, whose source is `name` once expanded, is writable and of a network share.
+bool writes_to_share(const store::View& view, const model::Task& task, const model::Mount& mount,
+                     const std::string& name);
 // The same as a function of the mount. `view` must outlive it.
 model::IsLocal local_in(const store::View& view);
 

@@ -11,15 +11,17 @@ namespace skep::model {
 
 namespace {
 
-constexpr NewSetting kSettings[] = {{"the label skep.rollback-within", FeatureLevel::releases,
-                                     NewSetting::ReadBy::managers, [](const ServiceSpec& spec) {
-                                       return spec.labels.contains(
-                                           std::string(kRollbackWithinLabel));
-                                     }}};
+constexpr NewSetting kSettings[] = {
+    {"the label skep.rollback-within", FeatureLevel::releases, NewSetting::ReadBy::managers,
+     [](const ServiceSpec& spec) {
+       return spec.labels.contains(std::string(kRollbackWithinLabel));
+     }},
+    {"the label skep.standby.promote-after", FeatureLevel::failover, NewSetting::ReadBy::managers,
+     [](const ServiceSpec& spec) { return spec.labels.contains("skep.standby.promote-after"); }}};
 
 }  // namespace
 
-constinit const FeatureLevel kNewestFeatureLevel = FeatureLevel::releases;
+constinit const FeatureLevel kNewestFeatureLevel = FeatureLevel::failover;
 constinit const std::span<const NewSetting> kNewSettings = kSettings;
 
 std::string_view first_version(FeatureLevel level) {
@@ -29,6 +31,7 @@ std::string_view first_version(FeatureLevel level) {
     case FeatureLevel::data_ids:
     case FeatureLevel::safe_defaults:
     case FeatureLevel::releases:
+    case FeatureLevel::failover:
       return "1.1";
   }
   return "(a newer version than this one)";

@@ -27,6 +27,7 @@ enum class FeatureLevel : uint32_t {
   data_ids = 11,       // 1.1: data has ids and copies, and the leader carries out operations
   safe_defaults = 12,  // 1.1: specs are confined and heed firewalls; anonymous volumes are observed
   releases = 13,       // 1.1: the leader judges deploys, and a built image belongs to its stack
+  failover = 14,       // 1.1: addresses follow fit nodes, and fences stop the writers of a lost one
 };
 
 // A service setting that older skep versions don't understand, but that is stored in a field they

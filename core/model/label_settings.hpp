@@ -56,8 +56,8 @@ inline constexpr const char* kDependsOnLabel = "skep.depends-on";
 // Example: skep.volumes=move
 inline constexpr std::string_view kVolumesLabel = "skep.volumes";
 // Service label: With `allow`, a start-first update runs the old and the new task on one local
-// volume at the same time, which would corrupt a database. With `prevent`, the default, a service
-// that writes to a volume or a bind stops the old task first.
+// volume at the same time, which would corrupt a database, and the only writer of a share is
+// replaced although it may still run. With `prevent`, the default, the old task must stop first.
 // Example: skep.volume-overlap=allow
 inline constexpr std::string_view kVolumeOverlapLabel = "skep.volume-overlap";
 // Service label: With the value `stay`, a global service also runs on drained and paused nodes. A

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "core/base/time.hpp"
@@ -51,6 +52,13 @@ struct Notifications {
   std::vector<Notice> notices{};      // that some receiver lacks, oldest first
   uint64_t last_number = 0;           // of a notice
   bool operator==(const Notifications&) const = default;
+
+  // Tells the receivers, if there are any, of something that is no problem.
+  void add_news(Incident news) {
+    if (receivers.empty()) return;
+    notices.push_back({.number = ++last_number, .incident = std::move(news), .is_news = true});
+    ++revision;
+  }
 };
 
 }  // namespace skep::model

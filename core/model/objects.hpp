@@ -29,6 +29,7 @@
 #include "core/model/backups.hpp"
 #include "core/model/data_use.hpp"
 #include "core/model/feature_level.hpp"
+#include "core/model/floating_address.hpp"
 #include "core/model/https_settings.hpp"
 #include "core/model/label_settings.hpp"
 #include "core/model/mount_spec.hpp"
@@ -167,7 +168,8 @@ struct Cluster {
   ImageCheck image_check{};
   Backups backups{};
   Notifications notifications{};
-  std::vector<InstalledPlugin> plugins{};  // sorted by name
+  std::vector<InstalledPlugin> plugins{};    // sorted by name
+  std::vector<FloatingAddress> addresses{};  // sorted by name
   bool operator==(const Cluster&) const = default;
 };
 
@@ -263,6 +265,8 @@ struct Node {
   // The digest of the key in the last certificate issued to the node in a renewal. When the node
   // reports that it has stored that certificate, `trust.key_digest` gets the same value.
   std::string issued_key_digest{};
+  // It shuts down, and should stay up until a feature has taken something off it (FeatureRules::delays_shutdown).
+  bool is_handing_over = false;
   bool operator==(const Node&) const = default;
 
   bool is_ready() const { return status.state == NodeState::ready; }
@@ -603,6 +607,11 @@ struct TaskStatus {
   std::string error() const { return conditions.error(); }
   // Whether the task's health check has failed, and its node is stopping it.
   bool is_unhealthy() const { return conditions.has(ConditionKind::unhealthy); }
+  // See ErrorCauses::lost.
+  bool was_lost() const {
+    return conditions.has(ConditionKind::failed) &&
+           conditions.find(ConditionKind::failed)->causes.lost;
+  }
 };
 
 // Identifies one replica of a service: by a number or, in the global modes, by a node.
@@ -700,6 +709,8 @@ struct Task {
   std::vector<uint16_t> former_ports{};
   // Where it must listen, because a published port or a site that answered before leads there.
   std::vector<uint16_t> served_ports{};
+  bool is_fenced =
+      false;  // it can't write any more, by the word of its witnesses or of a person (fence.hpp)
   bool operator==(const Task&) const = default;
 
   // Whether the managers want the task to run, now or later. A wanted task may already have ended.

@@ -71,6 +71,8 @@ struct Standby {
   DataId data{};             // that it copies; that row lists the nodes of `copies` too
   // The ids of `services`. A later service of such a name has no say, unless it mounts the data.
   std::vector<ServiceId> service_ids{};
+  std::vector<WallTime> promoted_at{};  // without a person, lately
+  std::string promotion_note{};         // what the last of those has lost, for people
   bool operator==(const Standby&) const = default;
 };
 
@@ -91,6 +93,8 @@ struct StandbyChange {
   uint64_t epoch = 0;  // the job's
   NodeId node{};       // the other node of the job, or the one that is wished for
   StandbyFailure failure{};
+  bool is_automatic =
+      false;  // no person has asked for this promotion, so it needs a released fence
   bool operator==(const StandbyChange&) const = default;
 };
 

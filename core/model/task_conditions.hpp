@@ -57,6 +57,7 @@ struct ErrorCauses {
   bool resources = false;      // a node can't cover the task's reservations
   bool constraints = false;    // a node doesn't meet the task's constraints
   bool exhausted = false;      // a disk or a pool of its node is used up
+  bool lost = false;  // its runtime has lost it, as in a power cut, so the program isn't at fault
   bool operator==(const ErrorCauses&) const = default;
 };
 

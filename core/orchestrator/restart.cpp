@@ -4,8 +4,10 @@
 
 #include <algorithm>
 
+#include "core/data/fences.hpp"
 #include "core/data/where.hpp"
 #include "core/model/spec_parts.hpp"
+#include "core/orchestrator/share_writers.hpp"
 #include "core/orchestrator/versions.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/modes.hpp"
@@ -26,6 +28,8 @@ RestartPolicy policy_of(const store::View& view, const Task& task) {
   return spec && spec->task.restart ? *spec->task.restart : RestartPolicy{};
 }
 
+// A label or the removal of a node may end the wait for a share's writer.
+constexpr std::chrono::seconds kWriterCheckPeriod{5};
 // The verdict on a deploy counts a slot's failures, up to this many (core/update/standing.hpp).
 constexpr int64_t kJudgedTasks = 3;
 
@@ -187,10 +191,15 @@ void wait_for(Task* next, const Task& before, model::WallTime now) {
 }
 
 bool presumed_stopped(const store::View& view, const Task& task) {
-  return task.ended() || !task.node || (!task.wanted() && node_gone(view, task));
+  return task.ended() || !task.node ||
+         (!task.wanted() && node_gone(view, task) && !may_still_write(view, task));
 }
 
 bool may_erase(const store::View& view, const Task& task) {
+  // The next task of its slot must be able to wait for it.
+  if (node_gone(view, task) && may_still_write(view, task) &&
+      data::can_release(view, data::fence_on(view, task.node, task.id.str())))
+    return false;
   return node_gone(view, task) || (!task.status.reserves_addresses && presumed_stopped(view, task));
 }
 
@@ -359,6 +368,7 @@ std::optional<Wait> release_if_due(store::Draft& draft, const Task& task, model:
     // The old task hasn't been told to stop yet; a rolling update decides when to stop it.
     if (before->wanted()) return Wait{std::nullopt, before->id};
     const model::WallTime latest = task.start_at + longest_stop(draft, *before);
+    if (may_still_write(draft, *before)) return Wait{now + kWriterCheckPeriod, before->id};
     if (now < latest) return Wait{latest, before->id};
   }
   Task released = task;

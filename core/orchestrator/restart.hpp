@@ -104,7 +104,7 @@ void trim_history(store::Draft& draft, model::ServiceId service, model::Slot slo
 
 // True if the managers may assume that the task is no longer running. A down node alone isn't
 // enough: until they tell the task to stop, the managers are waiting for the node to return, and
-// the task may well be running.
+// the task may well be running. Nor is it ever enough for the only writer of a share.
 bool presumed_stopped(const store::View& view, const model::Task& task);
 // Whether the task can be deleted from the store. It can if no live node runs the task or still
 // holds its IP addresses.

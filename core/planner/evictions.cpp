@@ -8,7 +8,8 @@
 //    never learns of it.
 //  - If its node is drained or violates its constraints, a task of a start-first service serves
 //    until its replacement runs. A global service's task has no replacement, and stops at once.
-//  - If its node is drained and a feature moves its data, it serves until that feature stops it.
+//  - The only writer of a share stays until it is fenced. To drain its node while that is down is a person's word for it.
+//  - If its node is drained or shuts down, and a feature moves its data, it serves until that feature stops it.
 //  - If its node shuts down, so does a task without data whose service has several replicas.
 //
 // The restart rules (core/orchestrator/restart.hpp) decide what happens to the slot. When a
@@ -23,8 +24,10 @@
 #include <utility>
 #include <vector>
 
+#include "core/data/fences.hpp"
 #include "core/orchestrator/reconcile.hpp"
 #include "core/orchestrator/restart.hpp"
+#include "core/orchestrator/share_writers.hpp"
 #include "core/orchestrator/versions.hpp"
 #include "core/planner/deadlines.hpp"
 #include "core/planner/module.hpp"
@@ -194,6 +197,9 @@ class Evictions final : public Module {
   void on_node(const store::View& view, const Change<model::Node>& change) override {
     const auto& [before, after] = change;
     const model::NodeId id = change.row().id;
+    if (before && after && before->is_down() && !before->is_drained() && after->is_drained())
+      given_up_.insert(id);
+    if (after && (after->is_shutting_down() || after->is_handing_over)) leaving_.insert(id);
     if (!before || !after || before->is_down() != after->is_down() ||
         before->is_drained() != after->is_drained() ||
         before->is_shutting_down() != after->is_shutting_down() ||
@@ -243,6 +249,8 @@ class Evictions final : public Module {
                               [&](const auto& task) { budget.charge(2 * draft.weight_of(*task)); });
       return true;
     });
+    for (const model::NodeId node : std::exchange(given_up_, {})) fence_writers(draft, node);
+    std::erase_if(leaving_, [&](model::NodeId node) { return !follow_shutdown(draft, node, now); });
     due_.merge(deadlines_.due(draft, now, batch.deadlines));
     for (const model::TaskId id : std::exchange(due_, {})) {
       deadlines_.erase(id);
@@ -260,6 +268,33 @@ class Evictions final : public Module {
   }
 
  private:
+  // The witnesses' word is better than a person's, and comes within seconds.
+  static void fence_writers(store::Draft& draft, model::NodeId node) {
+    std::vector<Task> writers;
+    draft.each_task_of_node(node, [&](const store::Row<Task>& task) {
+      if (orchestrator::may_still_write(draft, *task) &&
+          !data::can_release(draft, data::fence_on(draft, node, task->id.str())))
+        writers.push_back(*task);
+    });
+    for (Task& task : writers) {
+      task.is_fenced = true;
+      draft.put(std::move(task));
+    }
+  }
+
+  // Tells the node whether to wait. Returns whether it is still shutting down.
+  static bool follow_shutdown(store::Draft& draft, model::NodeId id, model::WallTime now) {
+    const store::Row<model::Node> row = draft.node(id);
+    if (!row) return false;
+    const bool is_leaving = row->is_shutting_down() && row->is_ready();
+    model::Node node = *row;
+    node.is_handing_over = is_leaving &&
+                           draft.cluster()->feature_level >= model::FeatureLevel::failover &&
+                           model::delays_shutdown(draft, id, now);
+    draft.put(std::move(node));
+    return is_leaving;
+  }
+
   // A folder may turn out to be data late: as its task stops, or when its lost node returns. The
   // replica, and the services that share the folder, may have another node by then.
   void check_users_elsewhere(const store::View& view, const model::Service& user,
@@ -309,6 +344,8 @@ class Evictions final : public Module {
       orphan(draft, task.id, now);
     } else if (task.stops_for.lost_node) {
       check_lost(draft, task, *node);
+    } else if (live && task.is_fenced) {
+      orchestrator::restart(draft, task, RestartCause::node_gone, now, ids_);
     } else if (live && node->is_down()) {
       check_on_down_node(draft, task, *node, now);
     } else if (node->is_down() && orchestrator::awaits_last_report(draft, task)) {
@@ -344,6 +381,7 @@ class Evictions final : public Module {
 
   void check_on_down_node(store::Draft& draft, const Task& task, const model::Node& node,
                           model::WallTime now) {
+    if (orchestrator::may_still_write(draft, task)) return watch(task);
     // Put off replacing the task only if its down node may come back and go on running it. That is
     // ruled out if the node was drained, or if it has left the cluster, in which case `down_since`
     // is unset.
@@ -387,7 +425,7 @@ class Evictions final : public Module {
 
   void check_leaving(store::Draft& draft, const Task& task, model::WallTime now) {
     const store::Row<model::Node> node = draft.node(task.node);
-    if (node->is_drained() && !node->is_shutting_down() && model::moves_with_its_data(draft, task))
+    if ((node->is_drained() || node->is_shutting_down()) && model::moves_with_its_data(draft, task))
       return watch(task, now + kDataMoveCheckPeriod);
     if (!serves_until_replaced(draft, task, now)) {
       return orchestrator::restart(draft, task, RestartCause::node_drained, now, ids_);
@@ -419,7 +457,9 @@ class Evictions final : public Module {
   DueSet<model::NodeId> inherited_;  // nodes not checked since this leader began
   std::set<std::tuple<model::ServiceId, model::Slot, model::TaskId>> watched_;  // by slot
   Deadlines deadlines_;
-  std::set<model::NodeId> changed_;  // nodes whose tasks' constraints must be checked again
+  std::set<model::NodeId> changed_;   // nodes whose tasks' constraints must be checked again
+  std::set<model::NodeId> given_up_;  // drained while they were down
+  std::set<model::NodeId> leaving_;   // that shut down
 };
 
 }  // namespace

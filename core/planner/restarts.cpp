@@ -57,7 +57,7 @@ class Restarts final : public Module {
         after && !after->wanted() && !(before && before->desired == after->desired);
     // Recheck the tasks that wait for this task to stop. If it has ended, they may start now. If it
     // was only just told to stop, they get a deadline, after which they start anyway.
-    if (newly_unwanted || (before && (!after || after->ended()))) {
+    if (newly_unwanted || (before && (!after || after->ended() || after->is_fenced))) {
       waiting_.over(change.row().id);
     }
     if (!after) {
@@ -75,7 +75,8 @@ class Restarts final : public Module {
     const bool released = after->ended() && before &&
                           (before->addresses != after->addresses ||
                            before->status.reserves_addresses != after->status.reserves_addresses);
-    if (newly_ended || newly_unwanted || released) stopped_.insert(after->id);
+    if (newly_ended || newly_unwanted || released || (after->is_fenced && !after->wanted()))
+      stopped_.insert(after->id);
     if (before && before->status.state != TaskState::running &&
         after->status.state == TaskState::running)
       recheck_history(view, *after);

@@ -9,6 +9,7 @@
 
 #include "core/base/text.hpp"
 #include "core/model/limits.hpp"
+#include "core/rules/address_labels.hpp"
 #include "core/rules/validate.hpp"
 #include "core/store/tags.hpp"
 
@@ -145,6 +146,19 @@ void give_hostname(model::Node& node, const std::string& name) {
   if (node.is_ready()) node.status.message = node.description.error;
 }
 
+Status validate_with_address_labels(model::NodeSpec spec) {
+  const auto id = spec.labels.extract(std::string(model::kProviderIdLabel));
+  const auto ip = spec.labels.extract(std::string(model::kPublicIpLabel));
+  if (id && (id.mapped().empty() || id.mapped().size() > 255 ||
+             !model::is_alphanumeric(id.mapped(), "-_.:/")))
+    return fail(ErrorKind::invalid,
+                "label skep.provider-id: expected a server's name or id, without spaces");
+  if (ip && !model::Ipv4::parse(ip.mapped()))
+    return fail(ErrorKind::invalid,
+                "label skep.public-ip: expected one IPv4 address, such as 203.0.113.7");
+  return model::validate_node_spec(spec);
+}
+
 }  // namespace
 
 void accept_description(const store::View& view, model::Node& node,
@@ -190,7 +204,7 @@ void accept_description(const store::View& view, model::Node& node,
 
 Status accept_node_spec(const store::View& view, model::Node& node, model::NodeSpec spec) {
   auto label = spec.labels.extract(kHostnameLabel);
-  SKEP_TRY(model::validate_node_spec(spec));
+  SKEP_TRY(validate_with_address_labels(spec));
   if (label) {
     const std::string name = label.mapped();
     SKEP_TRY(model::validate_name("Labels: skep.hostname", name));

@@ -4,6 +4,8 @@
 
 #include <algorithm>
 
+#include "core/data/fences.hpp"
+
 namespace skep::requests {
 
 using model::NodeRole;
@@ -37,6 +39,10 @@ Status recover_as_sole_manager(store::Draft& draft, model::Node survivor) {
     node.spec.role = node.role = NodeRole::worker;
     draft.put(std::move(node));
   }
+  // This state may be older than what the nodes have been told, so no fence can be relied on.
+  std::vector<model::Fence> fences;
+  draft.each<model::Fence>([&](const data::FenceRow& fence) { fences.push_back(*fence); });
+  for (model::Fence& fence : fences) data::lift_fence(draft, std::move(fence));
   survivor.spec.role = survivor.role = NodeRole::manager;
   survivor.manager->reachability = model::Reachability::reachable;
   draft.put(std::move(survivor));

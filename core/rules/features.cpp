@@ -68,6 +68,12 @@ bool moves_with_its_data(const store::View& view, const Task& task) {
   });
 }
 
+bool delays_shutdown(const store::View& view, NodeId node, WallTime now) {
+  return std::ranges::any_of(feature_rules(), [&](const FeatureRules* feature) {
+    return feature->delays_shutdown && feature->delays_shutdown(view, node, now);
+  });
+}
+
 Status features_admit(const store::View& view, const ServiceSpec& spec,
                       const std::set<std::string>& changing) {
   for (const FeatureRules* feature : feature_rules()) {

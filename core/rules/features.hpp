@@ -119,9 +119,11 @@ struct FeatureRules {
   // Creates its planner module, which runs after addresses are allocated and before tasks are
   // placed. `ids` outlives the module.
   std::unique_ptr<planner::Module> (*make_module)(IdSource& ids) = nullptr;
-  // Whether the feature can take the task's local volumes to another node. If so, a drain leaves it to
-  // the feature to stop the task.
+  // Whether the feature can take the task's local volumes to another node. If so, a drain or a shutdown
+  // leaves it to the feature to stop the task.
   bool (*moves_data_of)(const store::View& view, const Task& task) = nullptr;
+  // Whether it is still taking something off this node, which shuts down. The node waits a minute at most.
+  bool (*delays_shutdown)(const store::View& view, NodeId node, WallTime now) = nullptr;
   // For a task that waits for this data's node: how the feature can bring the data to another; or "".
   std::string (*way_to_data)(const store::View& view, const Data& data) = nullptr;
   // Carries out a FeatureRequest on the leader. `data` is untrusted. An error discards the draft.
@@ -130,6 +132,8 @@ struct FeatureRules {
   // Its check of `skep status`. Appends to `problems`, and returns the summary; empty hides the check.
   std::string (*assess)(const store::View& view, WallTime now,
                         std::vector<status::Problem>& problems) = nullptr;
+  bool is_forecast =
+      false;  // that check is left out without a leader, when the rows may be out of date
   // The requests that bring its state from a backup into a new cluster.
   std::vector<FeatureRequest> (*restore)(const RestoreContext& context) = nullptr;
   // The part of that which comes before the volumes, in order. Only what the cluster still lacks.
@@ -154,6 +158,7 @@ bool guards_data(const Labels& labels);
 bool needs_snapshots(const Labels& service_labels);
 // Whether any feature says so. See FeatureRules::moves_data_of.
 bool moves_with_its_data(const store::View& view, const Task& task);
+bool delays_shutdown(const store::View& view, NodeId node, WallTime now);
 
 // Asks each feature whether a service may get `spec`. See FeatureRules::admit_service.
 Status features_admit(const store::View& view, const ServiceSpec& spec,

@@ -55,6 +55,7 @@ constexpr std::pair<Port, std::string_view> kPortsOfTheNode[] = {
     {{53, PortProtocol::udp}, "the published port 53 (DNS)"},
     {{2376}, "the published port 2376 (the API)"},
     {{kManagerPortDefault}, "the published port 2377 (the managers)"},
+    {{kManagerPortDefault, PortProtocol::udp}, "the published port 2377 (the witnesses)"},
     {{4789, PortProtocol::udp}, "the published port 4789 (the tunnels)"},
     {{4790, PortProtocol::udp}, "the published port 4790 (the tunnels)"},
     {{kEncryptionPort, PortProtocol::udp}, "the published port 7946 (the tunnels)"},

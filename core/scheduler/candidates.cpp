@@ -28,7 +28,9 @@ void refresh_member(NodePool& pool, const Demand& demand, model::NodeId node,
   if (member.row != load->node) {
     member.row = load->node;
     member.branch = &pool.branches[branch_of(demand, *member.row)];
-    eligible = takes_tasks(*member.row) && model::matches_all(demand.constraints, *member.row);
+    const bool is_open =
+        demand.spec->settings.stays_on_drain ? member.row->is_ready() : takes_tasks(*member.row);
+    eligible = is_open && model::matches_all(demand.constraints, *member.row);
   }
   if (eligible) member.place = member.branch->emplace(load->active_tasks, node).first;
   if (!eligible) pool.excluded.insert(node);
@@ -68,6 +70,7 @@ const NodePool& NodePools::pool_for(const Demand& demand, NodeLoads& loads, stor
   Key key;
   for (const auto& [name, equal, value] : demand.constraints)
     key.first.push_back(name + (equal ? "==" : "!=") + value);
+  if (demand.spec->settings.stays_on_drain) key.first.emplace_back(model::kOnDrainLabel);
   if (demand.spec->task.placement) key.second = demand.spec->task.placement->spread_over;
   NodePool& pool = pools_[key];
   const size_t behind = pool.members.empty() ? nodes : changes.size() - pool.changes_seen;

@@ -159,6 +159,11 @@ class Assessment {
       } else if (health && !health->port_error.empty()) {
         add(Check::nodes, *node, "can't open a port of skepd", health->port_error);
       }
+      if (const NodeHealth* health = node_health_of(*node);
+          health && !health->stopped_work.empty()) {
+        add(Check::nodes, *node, "has stopped some containers", health->stopped_work,
+            Level::critical);
+      }
     }
     return share(ready_.size(), members_.size(), "ready") +
            (drained ? fmt::format(", {} drained", drained) : "") + bundled_programs();
@@ -296,7 +301,7 @@ class Assessment {
     auto number = static_cast<uint8_t>(Check::first_feature);
     for (const model::FeatureRules* feature : model::feature_rules()) {
       const Check check{number++};
-      if (!feature->assess) continue;
+      if (!feature->assess || (feature->is_forecast && !facts_.leader)) continue;
       std::vector<Problem> problems;
       const std::string summary = feature->assess(view_, facts_.now, problems);
       if (!summary.empty()) report_.summaries[check] = summary;

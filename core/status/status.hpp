@@ -81,6 +81,7 @@ struct NodeHealth {
   std::string driver_error{};   // the error of a driver that the node needs
   std::string bundled{};        // the archive's programs that it uses: "runc 1.1.5, tini 0.19.0"
   std::string port_error{};     // why it can't listen on the port for users or for metrics
+  std::string stopped_work{};   // which containers it keeps from working, and why
   // A request that a read-only socket has refused, by the service's name, or "/" and the container's.
   std::map<std::string, std::string> socket_refusals{};
   std::vector<ClosedPort> closed_ports{};  // of those that it publishes, or that it was asked about

@@ -95,6 +95,7 @@ void ClockStep::move(TableOf<model::Standby>& standbys) const {
     for (auto& copy : row.copies) {
       for (auto* time : {&copy.taken_at, &copy.failed_at}) set(*time, shifted(*time));
     }
+    for (auto& time : row.promoted_at) set(time, shifted(time));
   });
 }
 

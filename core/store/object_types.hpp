@@ -21,6 +21,7 @@
 #include "core/model/certificate.hpp"
 #include "core/model/cluster_volume.hpp"
 #include "core/model/data.hpp"
+#include "core/model/fence.hpp"
 #include "core/model/objects.hpp"
 #include "core/model/operation.hpp"
 #include "core/model/stack.hpp"
@@ -31,6 +32,7 @@ class Certificate;
 class Cluster;
 class ClusterVolume;
 class Config;
+class Fence;
 class Network;
 class Node;
 class RemovedNode;
@@ -64,6 +66,7 @@ enum class Kind : uint8_t {
   certificate = 14,
   data = 15,
   standby = 16,
+  fence = 17,
 };
 
 // The traits of an object type T:
@@ -140,6 +143,9 @@ template <>
 struct ObjectType<model::Standby> : StoredAs<Kind::standby, proto::Standby> {};
 
 template <>
+struct ObjectType<model::Fence> : StoredAs<Kind::fence, proto::Fence> {};
+
+template <>
 struct ObjectType<model::ClusterVolume> : StoredAs<Kind::volume, proto::ClusterVolume> {
   static const std::string& name(const model::ClusterVolume& row) { return row.spec.name; }
   static bool same_spec(const model::ClusterVolume& a, const model::ClusterVolume& b) {
@@ -168,7 +174,7 @@ using ObjectTypes =
     ObjectTypeList<model::Cluster, model::Network, model::Config, model::Secret, model::Certificate,
                    model::Node, model::RemovedNode, model::Service, model::StackRevision,
                    model::Data, model::VolumeClaim, model::Operation, model::Standby,
-                   model::ClusterVolume, model::Task>;
+                   model::ClusterVolume, model::Task, model::Fence>;
 
 template <class T>
 using IdOf = decltype(T::id);

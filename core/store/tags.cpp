@@ -199,6 +199,13 @@ Tags tags_of(const View&, const model::Data& data) {
   return tags;
 }
 
+Tags tags_of(const View&, const model::Fence& fence) {
+  Tags tags;
+  for (const std::string& volume : fence.volumes) tags.push_back(name_tag(volume));
+  if (fence.task) tags.push_back(name_tag(fence.task.str()));
+  return tags;
+}
+
 Tags tags_of(const View&, const model::Standby& standby) {
   Tags tags = {name_tag(standby.name), claim_tag(standby.data)};
   for (const std::string& service : standby.services) tags.push_back(mounted_by_tag(service));

@@ -98,6 +98,8 @@ Tags tags_of(const View& view, const model::Certificate& certificate);
 Tags tags_of(const View& view, const model::VolumeClaim& claim);
 Tags tags_of(const View& view, const model::Data& data);
 Tags tags_of(const View& view, const model::Standby& standby);
+// A name_tag() for each of its volumes, or for the id of its task.
+Tags tags_of(const View& view, const model::Fence& fence);
 template <class T>
 Tags tags_of(const View&, [[maybe_unused]] const T& row) {
   if constexpr (Named<T>) return {name_tag(ObjectType<T>::name(row))};

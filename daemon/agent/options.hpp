@@ -9,6 +9,7 @@
 #include <chrono>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <set>
 #include <string>
 #include <vector>
@@ -23,6 +24,8 @@
 #include "daemon/agent/images/images.hpp"
 
 namespace skep::agent {
+
+struct Container;
 
 // Asks the leader which of these images (named by images::key_of) are used by any service's spec.
 using WantedImages =
@@ -65,6 +68,9 @@ struct AgentOptions {
   std::function<asio::awaitable<Result<OverlayEndpoints>>(OverlayEndpoints)> set_overlay_endpoints;
   // Reports to the leader the result of an operation on a cluster volume assigned to this node.
   std::function<asio::awaitable<Status>(model::VolumeReport)> report_volume;
+  // Called in turn before a container's process starts: see DaemonFeature::before_start.
+  std::vector<std::function<asio::awaitable<Status>(std::shared_ptr<const Container>)>>
+      before_start;
 
   // Initial retry delay after a transient failure. Doubles up to the maximum.
   std::chrono::milliseconds retry_first{1000};

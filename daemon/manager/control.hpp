@@ -177,7 +177,7 @@ class Control {
   virtual asio::awaitable<Status> fresh() = 0;
   // The leader's node id, or none. Managers only.
   virtual model::NodeId leader() const = 0;
-  // Is notified when the row of the cluster, a manager or an operation may have changed, when this node begins
+  // Is notified when the row of the cluster, a manager, an operation or a fence may have changed, when this node begins
   // to lead, when its store is opened or closed, and when a worker learns a new port for metrics. Waiters must tolerate other notifications.
   virtual async::Signal& cluster_changes() = 0;
   virtual TrustInfo trust() const = 0;

@@ -458,7 +458,8 @@ void Manager::on_applied(const store::Applied& applied) {
         tunnels_->cut(node->after->id, "the node is down");
       }
     }
-    if (std::holds_alternative<store::Replaced<model::Operation>>(change))
+    if (std::holds_alternative<store::Replaced<model::Operation>>(change) ||
+        std::holds_alternative<store::Replaced<model::Fence>>(change))
       options_.cluster_changed();
     if (const auto event = event_of(change, queue_->store(), applied.time)) events_(*event);
   }

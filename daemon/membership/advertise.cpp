@@ -39,8 +39,9 @@ Result<std::vector<InterfaceAddress>> global_addresses() {
   for (const ifaddrs* entry = list; entry; entry = entry->ifa_next) {
     if (!entry->ifa_addr || entry->ifa_addr->sa_family != AF_INET) continue;
     if ((entry->ifa_flags & IFF_LOOPBACK) != 0 || (entry->ifa_flags & IFF_UP) == 0) continue;
-    // Skip our node-local bridges: other nodes can't reach them.
+    // Skip our node-local bridges: other nodes can't reach them. Nor is a floating address the node's own.
     const std::string_view name = entry->ifa_name;
+    if (name.ends_with(":skep")) continue;
     if (name.starts_with("skep") || name.starts_with("skb") || name.starts_with("ski")) continue;
     char text[INET_ADDRSTRLEN];
     const auto* address = reinterpret_cast<const sockaddr_in*>(entry->ifa_addr);

@@ -285,7 +285,7 @@ asio::awaitable<void> NodeSession::announce_shutdown() {
     if (!state_.member()) co_return;  // locked, or in no cluster
     const base::MonoTime now = base::mono_time();
     if (const auto& row = state_.member()->row; connected() && row && row->is_shutting_down()) {
-      if (!host_.agent().has_tasks_to_move()) co_return;
+      if (!host_.agent().has_tasks_to_move() && !row->is_handing_over) co_return;
       led_at = now;
     }
     const bool is_alone = now - led_at > dispatcher::kAnnounceMax + addresses_.get().spread;

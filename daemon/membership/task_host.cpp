@@ -278,6 +278,10 @@ asio::awaitable<Status> TaskHost::start_agent() {
     for (const ShippedImage& image : feature->images)
       options.shipped_images[model::full_image_name(image.name)] =
           program_among_plugins(image.file);
+    if (feature->before_start)
+      options.before_start.push_back(std::bind_front(
+          feature->before_start,
+          NodeFolders{config_.data_dir, config_.run_dir, program_among_plugins("")}));
   }
   options.bridge_pools = config_.bridge_pools;
   options.shared_volume_drivers = config_.shared_volume_drivers;

@@ -1,6 +1,6 @@
 """cluster.py NAME [--early]: runs a small cluster, and keeps all that it has stored as the sample NAME. make.sh starts it.
 
---early leaves out what the programs of commit db0a0262 lack: a standby, and the backup of a bind. It also moves no volume.
+--early leaves out what the programs of commit db0a0262 lack: a standby, an address, and the backup of a bind. It also moves no volume.
 
 The cluster's clocks are years behind. So its certificates have expired already, and a test that depends on today's
 date fails at once.
@@ -131,8 +131,10 @@ def add_services(is_early):
     replicas = ["shop_db.1", "shop_web.1", "shop_worker.1", "bound.1", "cache.1", "cache.2", "agent.1"]
     if is_early:
         return replicas
-    serve("ledger", f"{SAVED} --label skep.standby=5s --constraint node.hostname!=node1 --mount source=ledger,target=/data")
+    node1.skep("address add shop --ip 10.77.0.100 --lan")
     with only_on(node3):
+        serve("ledger", f"{SAVED} --label skep.standby=5s --label skep.standby.promote-after=1h --constraint node.hostname!=node1 "
+              "--mount source=ledger,target=/data")
         serve("moved", f"{SAVED} --mount source=moved,target=/data")
     node1.skep(f"volume move moved {node2}")
     eventually(lambda: samples.whereabouts(node1, "moved.1"), [node2.name, "moved 1"])
@@ -183,7 +185,7 @@ def make(name, is_early):
     places = {replica: samples.whereabouts(node1, replica) for replica in [*running, "parked.1", "removed.1"]}
     if not is_early:
         written = time.time() + days * DAY_S
-        eventually(lambda: standbys.places("ledger") and standbys.taken_at(standbys.standby("ledger")) > written)
+        eventually(lambda: standbys.armed("ledger") and standbys.taken_at(standbys.standby("ledger")) > written)
     node1.skep("service scale -d parked=0")
     node1.skep("service rm removed")
     eventually(node1.count_running, len(running))
@@ -197,6 +199,7 @@ def make(name, is_early):
     facts = {"Cluster": answers(node1, OF_CLUSTER | {f"/tasks/{one['ID']}": "Status" for one in ended}),
              "Worker": answers(node3, OF_WORKER), "History": node1.get("/skep/v1/stacks/shop/history"), "Running": running,
              "Places": places, "Saved": [one for one in places if one != "removed.1" and (one != "bound.1" or not is_early)],
+             "Addresses": [] if is_early else [one["Address"] for one in node1.get("/skep/v1/addresses")],
              "Time": round(time.time() + days * DAY_S)}
     samples.FACTS.write_text(json.dumps(facts, indent=1) + "\n")
     pack(samples.SAMPLES / f"{name}.tar.xz")

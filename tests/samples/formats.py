@@ -85,6 +85,8 @@ def formats():
         **{driver: handle(driver) for driver in drivers},
         "membership": in_file("daemon/membership/address_book.cpp", None, r'\{("\w+"), (?:membership|manager|json)'),
         "installed-plugins": in_file("daemon/membership/held_plugins.cpp", None, r"^NLOHMANN_DEFINE\w+\([^)]*\)"),
+        "fences": (UNNUMBERED, found("features/fence/messages.hpp", r"^NLOHMANN_DEFINE\w+\(Duty[^)]*\)")
+                   + found("features/fence/rules/duty.hpp", ENUMS)),
         "upload-marks": (UNNUMBERED, found("lib/archive/upload_list.hpp", r"^class FileHash .*?^\}") + found(
             "lib/archive/uploads.cpp", r'"trusted\.[\w.]+"|' + function("(?:hash_of|place_of|bucket_of|list_mark)"))),
     }

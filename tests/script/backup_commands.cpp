@@ -4,7 +4,7 @@
 //   nodes N                           must come first
 //   deploy NAME KEY=VALUE...          creates or replaces a service, which is its own stack. Keys: a
 //                                     kind of mount with the volume's name, replicas (or `global`),
-//                                     constraint, restart, network, and any label that begins with "skep.".
+//                                     constraint, restart, network, memory (GiB), cap, publish, and any label that begins with "skep.".
 //                                     `stack` names its owner, which also owns a later `config`
 //   key STACK                         adds a user who may deploy that stack
 //   rm-config NAME                    removes a config
@@ -30,6 +30,11 @@
 //   switch NAME N | promote NAME      as `skep standby`, for the replica NAME; also `convert NAME`
 //   save | load                       the standbys, claims and records go back to how they were saved
 //   standbys | wait MINUTES           shows them; lets time pass
+//   managers                          all nodes become managers, which can witness
+//   witness [closed|asked]            the fences' nodes obey. One that is down has been silent for long, unless `asked`
+//   fences | summary CHECK            shows the fences; the summary of a check of the status
+//   shut N | away N                   a node begins to shut down; says that its skepd restarts
+//   force                             the first node forces a new cluster
 //
 // A command that changes something answers with the tasks that have started, and what they found.
 // SPDX-License-Identifier: Apache-2.0
@@ -37,11 +42,15 @@
 
 #include "core/base/text.hpp"
 #include "core/data/check.hpp"
+#include "core/data/fences.hpp"
 #include "core/data/where.hpp"
 #include "core/requests/file_requests.hpp"
+#include "core/requests/recovery.hpp"
 #include "core/requests/user_requests.hpp"
 #include "core/status/status.hpp"
 #include "features/backup/rules/state.hpp"
+#include "features/fence/rules/orders.hpp"
+#include "features/fence/rules/requests.hpp"
 #include "features/standby/rules/standing.hpp"
 #include "tests/script/transcript.hpp"
 #include "tests/sim/data/backups.hpp"
@@ -164,8 +173,29 @@ class BackupScript {
         {"disks", [&] { show_disks(); }},
         {"plan", [&] { show_plan(); }},
         {"status", [&] { show_status(words.size() > 1 ? words[1] : "backups"); }}};
-    if (!others.contains(verb)) return fail(ErrorKind::invalid, "no such command");
+    if (!others.contains(verb)) return act_on_fences(words);
     others.at(verb)();
+    return {};
+  }
+
+  Status act_on_fences(const Words& words) {
+    const auto index = [&](size_t at) { return std::stoul(words.at(at)) - 1; };
+    const std::map<std::string, std::function<void()>> all = {
+        {"managers", [&] { sim::make_managers(world()); }},
+        {"witness", [&] { witness(words.back()); }},
+        {"fences", [&] { show_fences(); }},
+        {"summary", [&] { show_summary(words.at(1)); }},
+        {"shut",
+         [&] {
+           world().edit(world().node(index(1)),
+                        [](auto& node) { node.description.shutting_down = true; });
+         }},
+        {"away", [&] { world().ask(requests::node_away, world().node(index(1)), world().now()); }},
+        {"force",
+         [&] { sim::must(world().ask(requests::recover_as_sole_manager, *machines_->node(0))); }},
+    };
+    if (!all.contains(words[0])) return fail(ErrorKind::invalid, "no such command");
+    all.at(words[0])();
     return {};
   }
 
@@ -186,6 +216,13 @@ class BackupScript {
         spec.task.placement.emplace().constraints = {
             value.starts_with(id) ? id + world().node(std::stoul(value.substr(id.size())) - 1).str()
                                   : value};
+      } else if (key == "memory") {
+        spec.task.reservations.emplace().memory_bytes = std::stoll(value) << 30;
+      } else if (key == "publish") {
+        spec.endpoint.emplace().ports.emplace_back().target =
+            static_cast<uint16_t>(std::stoul(value));
+      } else if (key == "cap") {
+        spec.task.container.capability_add = {value};
       } else if (key == "restart") {
         spec.task.restart.emplace().condition = model::RestartCondition::none;
       } else if (key == "stack") {
@@ -264,12 +301,57 @@ class BackupScript {
     for (const standby::Set& set : standby::sets_in(view())) {
       if (set.latest().retired) continue;
       const standby::Standing standing = standby::standing_of(view(), set, world().now());
-      say(fmt::format("{} ({}) on {}{}: {}", set.latest().set, model::join(set.names(), " "),
+      say(fmt::format("{} ({}) on {}{}: {}{}", set.latest().set, model::join(set.names(), " "),
                       set.latest().hostname,
                       standing.copy ? ", standby on " + standing.copy->hostname : "",
-                      standby::kStateNames[static_cast<size_t>(standing.state)]));
+                      standby::kStateNames[static_cast<size_t>(standing.state)],
+                      standing.automatic == "off" ? "" : "; auto: " + standing.automatic));
     }
     show_status("standbys");
+  }
+
+  std::vector<data::FenceRow> fences() const {
+    std::vector<data::FenceRow> all;
+    view().each<model::Fence>([&](const data::FenceRow& row) { all.push_back(row); });
+    return all;
+  }
+
+  // With `closed`, no datagram passes.
+  void witness(const std::string& how) {
+    for (uint64_t entries = 0; std::exchange(entries, world().entries()) != world().entries();) {
+      for (const data::FenceRow& row : fences()) {
+        fence::Answers answers;
+        for (const auto& [node, duty] : fence::orders_for(view(), *row)) {
+          fence::Report report{duty.step == fence::Step::lift ? fence::Step::done : duty.step,
+                               std::chrono::hours(how == "asked" ? 0 : 1)};
+          if (how == "closed" && duty.step == fence::Step::guard)
+            report = {.step = fence::Step::ask, .unheard = {0, 1}};
+          answers.emplace(node, report);
+        }
+        if (const auto change =
+                fence::conclude(view(), *row, answers, fence::Lateness::overdue, world().now()))
+          sim::must(world().ask(model::apply_feature_request, fence::request_for(*change),
+                                world().ids(), world().now()));
+      }
+    }
+  }
+
+  void show_fences() {
+    constexpr std::array kPhases = {"arming", "armed", "revoking", "released", "lifting", "over"};
+    for (const data::FenceRow& row : fences()) {
+      say(fmt::format("{} on node{}: {}", row->task ? "a task" : model::join(row->volumes, " "),
+                      world().index_of(row->node) + 1, kPhases[static_cast<size_t>(row->phase)]));
+    }
+    view().each_node([&](const auto& node) {
+      if (node->is_handing_over) say(node->shown_name() + " waits with its shutdown");
+    });
+  }
+
+  void show_summary(std::string_view check) {
+    for (const auto& [one, text] :
+         status::assess(view(), {world().now(), world().node(0)}).summaries) {
+      if (status::check_name(one) == check) say(text);
+    }
   }
 
   void fail_tasks(model::ServiceId service) {

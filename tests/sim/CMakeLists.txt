@@ -24,8 +24,11 @@ endforeach()
 # The same with disks and a repository, for the rules of volumes and backups.
 skep_library(data_machines SOURCES data/backups.cpp data/machines.cpp data/operations.cpp data/standbys.cpp LINK planner_world)
 add_executable(skep_sim_data data/day.cpp data/ledger.cpp data/main.cpp data/stacks.cpp)
-target_link_libraries(skep_sim_data PRIVATE data_machines planner_world skep_sim_seeds)
-skep_warnings(skep_sim_data)
+add_executable(skep_sim_fences fences/main.cpp fences/site.cpp)
+foreach(program skep_sim_data skep_sim_fences)
+  target_link_libraries(${program} PRIVATE data_machines planner_world skep_sim_seeds)
+  skep_warnings(${program})
+endforeach()
 
 # skep_sim_test(name seeds daily_seeds command...): in a daily build a seed takes about ten times as long.
 function(skep_sim_test name seeds daily_seeds)
@@ -51,6 +54,8 @@ add_test(NAME sim_data_first_writes_on_two_nodes COMMAND skep_sim_data 575667789
 # An empty volume is moved away from a machine that has the name of a lost one.
 add_test(NAME sim_data_a_move_from_an_heir COMMAND skep_sim_data 662507443429)
 skep_sim_test(sim_deploys 500 50 skep_sim_deploys)
+skep_sim_test(sim_fences 1000 100 skep_sim_fences)
+add_test(NAME sim_fences_notice_broken_rules COMMAND skep_sim_fences --broken)
 skep_sim_test(sim_updates 2000 50 skep_sim_updates)
 # Regression: a stop-first update followed by a start-first one put two replicas on a node limited to one.
 add_test(NAME sim_updates_order_changes COMMAND skep_sim_updates 868090953862)

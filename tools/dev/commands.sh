@@ -103,7 +103,7 @@ soak() {
 
 sim() {
   local program=skep_sim
-  if [[ ${1:-} =~ ^(cluster|data|deploys)$ ]]; then
+  if [[ ${1:-} =~ ^(cluster|data|deploys|fences)$ ]]; then
     program=skep_sim_$1
     shift
   fi

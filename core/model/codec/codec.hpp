@@ -19,6 +19,7 @@
 #include "core/model/certificate.hpp"
 #include "core/model/cluster_volume.hpp"
 #include "core/model/data.hpp"
+#include "core/model/fence.hpp"
 #include "core/model/objects.hpp"
 #include "core/model/stack.hpp"
 #include "core/model/standby.hpp"
@@ -27,11 +28,14 @@
 // The types that have public codec functions, as X(struct and message name, name in error texts).
 #define SKEP_ENCODED_TYPES(X)            \
   SKEP_FILE_KINDS(X)                     \
+  X(AddressChange, "address change")     \
   X(Backups, "backups")                  \
   X(Certificate, "certificate")          \
   X(Cidr, "subnet")                      \
   X(Cluster, "cluster")                  \
   X(ClusterVolume, "volume")             \
+  X(Fence, "fence")                      \
+  X(FenceChange, "fence change")         \
   X(FileSpec, "spec")                    \
   X(HttpsChange, "HTTPS change")         \
   X(Issuer, "issuer")                    \

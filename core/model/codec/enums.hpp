@@ -11,6 +11,7 @@
 #include "core/model/codec/service.pb.h"
 #include "core/model/codec/task.pb.h"
 #include "core/model/data.hpp"
+#include "core/model/fence.hpp"
 #include "core/model/standby.hpp"
 
 namespace skep::codec {
@@ -180,5 +181,7 @@ inline constexpr model::StandbyChange::Kind kLast<model::StandbyChange::Kind> =
 template <>
 inline constexpr model::StandbyChange::Job kLast<model::StandbyChange::Job> =
     model::StandbyChange::Job::release;
+template <>
+inline constexpr model::Fence::Phase kLast<model::Fence::Phase> = model::Fence::Phase::over;
 
 }  // namespace skep::codec

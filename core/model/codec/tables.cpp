@@ -4,6 +4,7 @@
 // decoding and memory accounting are derived from the table (fields.hpp). A new field of a
 // service's spec must use SKEP_NEW_FIELD: with SKEP_FIELD, an older node would silently drop it.
 // SPDX-License-Identifier: Apache-2.0
+#include "core/model/codec/address_tables.hpp"
 #include "core/model/codec/cluster.pb.h"
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/enums.hpp"
@@ -169,6 +170,7 @@ void fields(auto& visit, Is<model::Cluster> auto& value) {
   SKEP_FIELD(failing_sites);
   SKEP_FIELD(failing_services);
   SKEP_FIELD(image_check);
+  SKEP_FIELD(addresses);
   SKEP_FIELD(backups);
   SKEP_FIELD(notifications);
   SKEP_FIELD(plugins);
@@ -295,6 +297,7 @@ void fields(auto& visit, Is<model::Node> auto& value) {
   SKEP_FIELD(data_path);
   SKEP_FIELD(public_key);
   SKEP_FIELD(inner_address);
+  SKEP_FIELD(is_handing_over);
 }
 
 // --- service
@@ -610,6 +613,7 @@ void fields(auto& visit, Is<model::TaskCondition> auto& value) {
   SKEP_FIELD_AS(causes.resources, caused_by_resources);
   SKEP_FIELD_AS(causes.constraints, caused_by_constraints);
   SKEP_FIELD_AS(causes.exhausted, caused_by_exhaustion);
+  SKEP_FIELD_AS(causes.lost, caused_by_loss);
 }
 
 void fields(auto& visit, Is<model::TaskStatus> auto& value) {
@@ -675,6 +679,7 @@ void fields(auto& visit, Is<model::Task> auto& value) {
   SKEP_FIELD(expected_shares);
   SKEP_FIELD(former_ports);
   SKEP_FIELD(served_ports);
+  SKEP_FIELD(is_fenced);
   visit(OrNone{value.resumes_on}, SKEP_WIRE(resumes_on));
   visit(OrNone{value.returns_to}, SKEP_WIRE(returns_to));
   SKEP_FIELD(generic_resources);

@@ -103,6 +103,8 @@ void fields(auto& visit, Is<model::Standby> auto& value) {
   SKEP_FIELD(retired);
   visit(OrNone{value.data}, SKEP_WIRE(data));
   SKEP_FIELD(service_ids);
+  SKEP_FIELD_AS(promoted_at, promoted_at_unix_ns);
+  SKEP_FIELD(promotion_note);
 }
 
 void fields(auto& visit, Is<model::StandbyChange::Row> auto& value) {
@@ -118,6 +120,35 @@ void fields(auto& visit, Is<model::StandbyChange> auto& value) {
   SKEP_FIELD(epoch);
   visit(OrNone{value.node}, SKEP_WIRE(node));
   SKEP_FIELD(failure);
+  SKEP_FIELD(is_automatic);
+}
+
+void fields(auto& visit, Is<model::Fence> auto& value) {
+  SKEP_FIELD(id);
+  SKEP_FIELD(meta);
+  SKEP_FIELD(node);
+  SKEP_FIELD(witnesses);
+  SKEP_FIELD(key);
+  SKEP_FIELD(volumes);
+  visit(OrNone{value.task}, SKEP_WIRE(task));
+  SKEP_FIELD_AS(lease, lease_ns);
+  SKEP_FIELD_AS(wait, wait_ns);
+  SKEP_FIELD(phase);
+  SKEP_FIELD(may_replace);
+  SKEP_FIELD(is_announced);
+  SKEP_FIELD(problem);
+  SKEP_FIELD(untold);
+  SKEP_FIELD_AS(heard_at, heard_at_unix_ns);
+  SKEP_FIELD_AS(heard_limit, heard_limit_unix_ns);
+}
+
+void fields(auto& visit, Is<model::FenceChange> auto& value) {
+  SKEP_FIELD(id);
+  SKEP_FIELD(from);
+  SKEP_FIELD(to);
+  SKEP_FIELD(problem);
+  SKEP_FIELD(told);
+  SKEP_FIELD_AS(heard_at, heard_at_unix_ns);
 }
 
 void fields(auto& visit, Is<model::Topology> auto& value) {

@@ -91,6 +91,8 @@ struct Container {
   // skep has paused it to copy a volume, or is about to, and will resume it. An exec waits for that.
   bool is_paused_for_copy = false;
   int execs_starting = 0;  // such a pause waits for these
+  std::string
+      namespace_path{};  // of its own network namespace, which exists only while it is needed
 
   // Whether its input ends when that of the first attached client does, as with Docker's StdinOnce.
   bool has_input_once() const {

@@ -146,6 +146,9 @@ asio::awaitable<Status> ContainerController::prepare_from(size_t step) {
 
 asio::awaitable<Result<int64_t>> ContainerController::start() {
   co_await node_.db->disk().caught_up();  // the next skepd must know that it may have started
+  for (const auto& ask : node_.options.before_start) {
+    if (const auto row = node_.table.get(id_)) SKEP_CO_TRY(co_await ask(row));
+  }
   co_await node_.stdio.before_start(id_);
   const Result<drivers::StartedContainer> started = co_await node_.runtime.start(id_);
   if (!started) {
@@ -290,6 +293,8 @@ Container ContainerController::new_row() const {
   if (row.log_driver.name != "none") {
     row.log_path = current_log_file(container_log_folder(node_.options, id_));
   }
+  if (config().network_of.empty())
+    row.namespace_path = node_.sandboxes.namespace_path(config().sandbox);
   row.mounts = node_.volumes.shown_mounts(id_, all_mounts(config(), row.spec.mounts, image));
   shared_.owner.complete_row(row);
   return row;

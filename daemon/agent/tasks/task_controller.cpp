@@ -584,7 +584,7 @@ void TaskController::end_by_exit() {
     advance(TaskState::complete, "finished");
   } else {
     const ProcessExit ended = *container_.exit();
-    model::ErrorCauses causes;
+    model::ErrorCauses causes{.lost = !ended.lost.empty()};
     if (!ended.vanished && ended.failure.empty() && ended.lost.empty())
       causes = {.exit_code = ended.exit_code != 0, .out_of_memory = ended.oom_killed};
     end_as(TaskState::failed, error, causes);

@@ -171,6 +171,8 @@ Answer info_of_node(Context& context, const Request&, Exchange&) {
   const std::string network = context.control.membership().network_error;
   if (!runtime.empty()) json["Warnings"].push_back("WARNING: " + runtime);
   if (!network.empty() && !context.scope) json["Warnings"].push_back("WARNING: " + network);
+  if (!context.shared.stopped_work.empty() && !context.scope)
+    json["Warnings"].push_back("WARNING: " + context.shared.stopped_work);
   co_return Response::json(json_text(json));
 }
 

@@ -54,6 +54,7 @@ struct SharedState {
   // For each scoped user, the digests of the blobs that it has uploaded lately, oldest first.
   std::map<std::string, std::deque<std::string>> uploads;
   std::map<std::string, std::string> port_errors;  // why a TCP port isn't open, by its setting
+  std::string stopped_work;  // which containers this node itself keeps from working, and why
   // By a container's id, the first request that its read-only socket has refused: "POST /configs/create".
   std::map<std::string, std::string> socket_refusals;
 };

@@ -32,6 +32,7 @@ struct Options {
   // which they reach this API as an administrator.
   std::string programs_dir{};
   std::string admin_socket{};
+  std::string run_dir{};  // a reboot empties it
 };
 
 }  // namespace skep::api

@@ -18,6 +18,7 @@
 #include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/remote/node_client.hpp"
 #include "daemon/api/skep/net_trace.hpp"
+#include "daemon/features.hpp"
 #include "daemon/netcheck/report.hpp"
 #include "daemon/netcheck/view_digest.hpp"
 #include "sdk/os/json.hpp"
@@ -298,6 +299,9 @@ Answer net_check(Context& context, const Request& request, Exchange& exchange) {
   if (context.control.store()) {
     SKEP_CO_TRY(may_diagnose(context, context.control.store()->node_count()));
     SKEP_CO_TRY_ASSIGN(reports, co_await check_nodes(context, request, all));
+    for (const DaemonFeature* feature : daemon_features()) {
+      if (feature->check_network) co_await feature->check_network(context, reports);
+    }
   } else {
     reports.push_back(co_await context.control.audit_networks(all));
   }

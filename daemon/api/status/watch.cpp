@@ -33,8 +33,8 @@ namespace skep::status {
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(ClosedPort, port, command, partly, bypassed)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(NodeHealth, disk_percent, disk_error, drift,
                                                 network_error, driver_error, bundled, port_error,
-                                                socket_refusals,
-                                                closed_ports, ignores_firewall)
+                                                socket_refusals, closed_ports, ignores_firewall,
+                                                stopped_work)
 }  // namespace skep::status
 
 namespace skep::api {
@@ -106,6 +106,7 @@ Answer own_node_health(Context& context, const Request& request, Exchange&) {
   for (const auto& [setting, error] : context.shared.port_errors) {
     if (!error.empty()) node_health.port_error = error;
   }
+  node_health.stopped_work = context.shared.stopped_work;
   node_health.socket_refusals = socket_refusals(context);
   // If skep was installed from its release archive, the installer has set SKEP_BUNDLED to the
   // archive's programs that this node uses, such as "runc 1.1.5, tini 0.19.0".

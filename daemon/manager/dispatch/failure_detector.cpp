@@ -10,6 +10,12 @@
 #include "daemon/base/log.hpp"
 
 namespace skep::manager {
+namespace {
+
+// Long enough for a few split votes. After a longer time without a leader, the last one may have stepped down first.
+constexpr std::chrono::seconds kBriefOutageMax{5};
+
+}  // namespace
 
 dispatcher::Timing timing_of(const store::View& view) {
   const store::Row<model::Cluster> cluster = view.cluster();
@@ -38,6 +44,7 @@ void FailureDetector::note_leader() {
   // With a lengthened election timeout, this manager may have noticed an outage too late to tell.
   if (was_outage || raft.timeout_factor() > 1) restarts_until_ = now + dispatcher::kRestartLease;
   outage_from_ = std::chrono::nanoseconds::max();
+  last_leader_ = raft.leader();
 }
 
 // Whether this leader may have missed a node's announcement that it is restarting. That is possible
@@ -63,6 +70,10 @@ void FailureDetector::start() {
   update_timing();
   const std::chrono::nanoseconds now = base::mono_now();
   const auto first = first_lease_.length(std::min(now, outage_from_.value_or(now)));
+  // The former leader needed no other to announce its restart to. If it is silent, that is why there was an election.
+  const bool is_brief = outage_from_ && now - kBriefOutageMax < *outage_from_ &&
+                        !may_have_missed_restarts() && queue_.member().raft().timeout_factor() == 1;
+  const raft::RaftId former = is_brief ? last_leader_ : raft::RaftId{};
   note_leader();
   // Give every ready node a heartbeat deadline (lease) that leaves it time to find this new leader.
   // A node that has announced a restart gets a whole kRestartLease from now. Its stored deadline,
@@ -78,8 +89,9 @@ void FailureDetector::start() {
   queue_.store().each_node([&](const store::Row<model::Node>& node) {
     if (node->status.state != model::NodeState::ready) return;
     if (follows_shutdown) silent_since_shutdown_.insert(node->id);
+    const bool has_led = node->manager && raft::RaftId{node->manager->raft_id} == former;
     leases_.renew(node->id, base::mono_now(),
-                  any_may_restart || node->status.away_until ? restart : first);
+                  (any_may_restart && !has_led) || node->status.away_until ? restart : first);
   });
   arm_timer();
 }

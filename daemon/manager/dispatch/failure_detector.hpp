@@ -78,6 +78,7 @@ class FailureDetector {
   // Until this monotonic time, a silent node may just be restarting. It is set after a period
   // without a leader, during which nodes had no way to announce their restarts.
   std::chrono::nanoseconds restarts_until_{};
+  raft::RaftId last_leader_{};  // that this manager has known
   // If this leader follows a shutdown of the managers: the nodes that it hasn't heard from yet.
   std::set<model::NodeId> silent_since_shutdown_;
   uint64_t renewals_ = 0;

@@ -7,6 +7,7 @@
 #include "core/base/time_text.hpp"
 #include "core/rules/image_reference.hpp"
 #include "daemon/api/handler/json_text.hpp"
+#include "daemon/api/handler/pinned_image.hpp"
 #include "features/https/daemon/site_keys.hpp"
 #include "features/https/daemon/traffic.hpp"
 #include "features/https/rules/certificates.hpp"
@@ -141,25 +142,12 @@ Result<model::HttpsChange> https_setup(const model::Cluster& cluster, const Requ
   return change;
 }
 
-// lego gets the provider's keys, so a tag that moves must not bring another program.
-boost::asio::awaitable<Result<std::string>> pinned(Context& context, std::string image) {
-  SKEP_CO_TRY_ASSIGN(const model::ImageReference parsed, model::parse_image_reference(image));
-  if (!parsed.digest.empty()) co_return image;
-  if (const auto stored = api::resolve_stored_image(context.control.store(), image))
-    co_return image + "@" + stored->digest;
-  const Result<agent::RemoteImage> found = co_await context.images.resolve(image, std::nullopt);
-  if (found) co_return image + "@" + found->digest;
-  co_return fail(found.error().kind, "can't find the digest of " + image + ": " +
-                                         found.error().message +
-                                         "; try again, or give --dns-image with a digest");
-}
-
 Answer set_up_https(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, api::need_store(context));
   SKEP_CO_TRY_ASSIGN(model::HttpsChange change, https_setup(*store->cluster(), request));
   SKEP_CO_TRY(check_dns_settings(change.settings, change.credentials));
   if (std::string& image = change.settings.dns_image; !image.empty()) {
-    SKEP_CO_TRY_ASSIGN(image, co_await pinned(context, image));
+    SKEP_CO_TRY_ASSIGN(image, co_await api::pinned_image(context, image, "--dns-image"));
   }
   SKEP_CO_TRY(co_await context.control.write(request_for(change)));
   co_return Response::empty(204);

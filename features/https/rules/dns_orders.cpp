@@ -8,7 +8,7 @@
 
 #include "core/base/printable.hpp"
 #include "core/base/text.hpp"
-#include "core/requests/requests.hpp"
+#include "core/requests/system_jobs.hpp"
 #include "core/rules/image_reference.hpp"
 #include "features/https/rules/certificates.hpp"
 
@@ -17,12 +17,10 @@ namespace {
 
 constexpr size_t kDnsJobsMax = 4;                     // at once
 constexpr std::chrono::minutes kDnsOrderTimeMax{30};  // some providers take 20 to publish a record
-constexpr const char* kJobUser = "98";
 
 // lego 5 wants its flags after the command, and lego 4 before it. They also differ in the names of
 // the binding's flags, and in where they look for the account's key.
 constexpr const char* kJobScript = R"sh(set -e
-while IFS= read -r line; do [ -z "$line" ] || export "$line"; done </run/secrets/variables
 account=$LEGO_PATH/accounts/$ACCOUNT
 mkdir -p "$account/keys"
 for folder in "$account" "$account/keys"; do cp /run/secrets/account.key "$folder/${account##*/}.key"; done
@@ -37,36 +35,11 @@ for file in "$LEGO_PATH"/certificates/*.crt; do
 done
 )sh";
 
-// The provider's variables as lines of NAME=VALUE, without comments and quotes. Errors: invalid.
-Result<std::string> provider_variables(const std::string& text) {
-  std::string lines;
-  size_t number = 0;
-  for (const std::string& whole : model::split(text, '\n')) {
-    const std::string_view line = model::trimmed(whole);
-    ++number;
-    if (line.empty() || line.starts_with('#')) continue;
-    const std::string_view name = line.substr(0, line.find('='));
-    if (name == line || name.empty() || name[0] <= '9' || !model::is_alphanumeric(name, "_"))
-      return fail(ErrorKind::invalid,
-                  fmt::format("line {} of the provider's keys isn't NAME=VALUE", number));
-    std::string_view value = line.substr(name.size() + 1);
-    if (value.size() > 1 && value.front() == value.back() && (value[0] == '"' || value[0] == '\''))
-      value = value.substr(1, value.size() - 2);
-    lines += fmt::format("{}={}\n", name, value);
-  }
-  return lines;
-}
-
-// The spec of a job, without its name and its secrets.
-model::ServiceSpec job_spec(const model::HttpsSettings& settings) {
-  model::ServiceSpec spec;
-  spec.mode = model::ReplicatedJob();
-  spec.labels[std::string(model::kOnDrainLabel)] = "stay";  // managers are often drained
-  spec.task.placement = model::Placement{.constraints = {"node.role==manager"}};
-  spec.task.restart = model::RestartPolicy{.condition = model::RestartCondition::none};
+// The spec of a job, without its secrets.
+model::ServiceSpec job_spec(const std::string& name, const model::HttpsSettings& settings) {
+  model::ServiceSpec spec = requests::system_job(name, settings.dns_image);
   model::ContainerSpec& container = spec.task.container;
-  container.image = settings.dns_image;
-  container.command = {"sh", "-c", kJobScript, "sh"};
+  container.command = {"sh", "-c", std::string(requests::kExportVariables) + kJobScript, "sh"};
   container.args = {"--accept-tos",       "--server", settings.directory,         "--email",
                     settings.email,       "--csr",    "/run/secrets/request.pem", "--dns",
                     settings.dns_provider};
@@ -77,12 +50,6 @@ model::ServiceSpec job_spec(const model::HttpsSettings& settings) {
   container.env = {"LEGO_PATH=/tmp/lego", "ACCOUNT=" + server + "/" + settings.email};
   if (!settings.directory_ca.empty())
     container.env.emplace_back("LEGO_CA_CERTIFICATES=/run/secrets/roots.pem");
-  container.mounts = {{.type = model::MountType::tmpfs, .target = "/tmp"}};
-  container.user = std::string(kJobUser) + ":" + kJobUser;
-  container.read_only = true;
-  container.capability_drop = {"ALL"};
-  container.privileges.no_new_privileges = true;
-  container.stop_signal = "SIGKILL";
   return spec;
 }
 
@@ -131,7 +98,7 @@ Status check_dns_settings(const model::HttpsSettings& settings,
     return refuse(
         "an external account binding needs --eab-id and the key in --eab-key-file, as your CA "
         "shows them");
-  SKEP_TRY(provider_variables(credentials.dns_keys));
+  SKEP_TRY(requests::provider_variables(credentials.dns_keys));
   if (settings.dns_provider.empty() != settings.dns_domains.empty())
     return refuse(
         "DNS-01 needs both --dns with lego's name for your provider, and --dns-domain; to turn it "
@@ -186,28 +153,19 @@ Status begin_dns_order(store::Draft& draft, const model::HttpsChange& change, mo
   SKEP_TRY(begin_order(draft, change.name, ids, now));
   model::Certificate order = *orders_of(draft, change.name);
   erase_dns_job(draft, order);
-  model::ServiceSpec spec = job_spec(cluster->https);
-  spec.name = std::string(kProxyService) + "-dns-" + order.id.str().substr(13);
-  const auto store_secret = [&](const std::string& file, const std::string& data) {
-    const model::Secret secret{{ids.next()}, {}, {.name = spec.name + "-" + file, .data = data}};
-    draft.put(secret);
-    return secret.id;
-  };
+  const std::string name = std::string(kProxyService) + "-dns-" + order.id.str().substr(13);
   const model::HttpsCredentials& credentials = cluster->https_credentials;
-  SKEP_TRY_ASSIGN(const std::string variables, provider_variables(credentials.dns_keys));
-  const std::pair<std::string, std::string> files[] = {
+  SKEP_TRY_ASSIGN(const std::string variables, requests::provider_variables(credentials.dns_keys));
+  const std::map<std::string, std::string> files = {
       {"variables",
        variables + "EAB_ID=" + credentials.eab_id + "\nEAB_KEY=" + credentials.eab_key + "\n"},
       {"account.key", cluster->https_keys.dns_account_key_pem},
       {"request.pem", change.request_pem},
       {"roots.pem", cluster->https.directory_ca}};
-  for (const auto& [file, data] : files) {
-    if (!data.empty())
-      spec.task.container.secrets.push_back(
-          {store_secret(file, data).str(), spec.name + "-" + file, file, kJobUser, kJobUser, 0400});
-  }
-  order.next_key = store_secret("key", change.pem);
-  SKEP_TRY_ASSIGN(order.dns_job, requests::create_service(draft, std::move(spec), ids));
+  SKEP_TRY_ASSIGN(order.dns_job,
+                  requests::create_system_job(draft, job_spec(name, cluster->https), files, ids));
+  order.next_key = {ids.next()};
+  draft.put(model::Secret{order.next_key, {}, {.name = name + "-key", .data = change.pem}});
   draft.put(std::move(order));
   return {};
 }
@@ -229,14 +187,7 @@ Status fail_dns_order(store::Draft& draft, const std::string& name, const std::s
 
 void erase_dns_job(store::Draft& draft, model::Certificate& certificate) {
   draft.erase(std::exchange(certificate.next_key, {}));
-  const store::Row<model::Service> job = draft.service(std::exchange(certificate.dns_job, {}));
-  if (!job) return;
-  // By their names, since an administrator may have given the job other secrets too.
-  for (const model::FileReference& file : draft.spec_of(*job)->task.container.secrets) {
-    if (file.name.starts_with(job->name))
-      draft.erase(model::SecretId::parse(file.id).value_or(model::SecretId()));
-  }
-  draft.erase(job->id);
+  requests::erase_system_job(draft, std::exchange(certificate.dns_job, {}));
 }
 
 }  // namespace skep::https

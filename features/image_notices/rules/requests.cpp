@@ -41,10 +41,7 @@ Status apply_request(store::Draft& draft, std::string_view data, model::IdSource
   if (what.empty() || state.receivers.empty() ||
       (last && std::chrono::abs(now - last) < kNoticePeriod))
     return {};
-  state.notices.push_back({.number = ++state.last_number,
-                           .incident = {"images", false, what, "skep stack outdated", now},
-                           .is_news = true});
-  ++state.revision;
+  state.add_news({"images", false, what, "skep stack outdated", now});
   cluster.image_check.noticed_at = now;
   draft.put(std::move(cluster));
   return {};

@@ -193,6 +193,21 @@ Result<int> convert(const Daemon& daemon, const std::string& argument) {
   return 0;
 }
 
+Result<int> resume(const Daemon& daemon, bool force) {
+  constexpr char kWarning[] =
+      "This node's replicas will go on without their witnesses. If the other nodes are only cut "
+      "off, they may have "
+      "replaced them, and two would write.";
+  if (!force && !cli::confirmed(kWarning))
+    return fail(ErrorKind::cancelled, "nothing was resumed; to skip the question, pass --force");
+  SKEP_TRY_ASSIGN(const Json answer, daemon.post("/skep/v1/fences-lift"));
+  if (cli::integer_at(answer, "/Lifted") == 0)
+    return fail(ErrorKind::not_found,
+                "nothing on this node depends on witnesses; run this on the replica's node");
+  cli::say("This node's replicas go on.");
+  return 0;
+}
+
 Result<int> list(const Daemon& daemon, const cli::ListingOptions& options) {
   SKEP_TRY_ASSIGN(const Json all, daemon.get(kPath));
   std::vector<Json> rows;
@@ -205,6 +220,8 @@ Result<int> list(const Daemon& daemon, const cli::ListingOptions& options) {
                     {"Age", has_copy(set) ? seconds_at(set, "/Copy/Age") : ""},
                     {"Period", seconds_at(set, "/Period")},
                     {"State", text_at(set, "/State")},
+                    {"Auto", text_at(set, "/Auto")},
+                    {"Promotion", model::printable(text_at(set, "/Promotion"))},
                     {"Problem", model::printable(text_at(set, "/Problem"))}});
   }
   SKEP_TRY(cli::print_listing({{"NAME", "Name"},
@@ -213,12 +230,15 @@ Result<int> list(const Daemon& daemon, const cli::ListingOptions& options) {
                                {"STANDBY", "Standby"},
                                {"AGE", "Age"},
                                {"PERIOD", "Period"},
-                               {"STATE", "State"}},
+                               {"STATE", "State"},
+                               {"AUTO", "Auto"}},
                               rows, options));
   std::fflush(stdout);
   for (const Json& row : rows) {
-    if (!options.quiet && !options.format && !text_at(row, "/Problem").empty())
-      cli::say(text_at(row, "/Problem"), stderr);
+    for (const char* text : {"/Problem", "/Promotion"}) {
+      if (!options.quiet && !options.format && !text_at(row, text).empty())
+        cli::say(text_at(row, text), stderr);
+    }
   }
   return 0;
 }
@@ -244,6 +264,11 @@ void add_standby_commands(Command root, const Daemon& daemon) {
         SKEP_TRY(switch_over(daemon, set, words.size() > 1 ? words[1] : ""));
         return 0;
       });
+  const Command go_on = group.command(
+      "resume", "Let this node's replicas go on although both their witnesses are lost");
+  bool& is_sure = go_on.own<bool>();
+  go_on.flag("-f,--force", is_sure, "Do not prompt for confirmation");
+  go_on.run([&](const Strings&) { return resume(daemon, is_sure); });
   const Command take_over = group.command(
       "promote", "After a crash, start replicas from their standby copies", "REPLICA [REPLICA...]");
   bool& force = take_over.own<bool>();
@@ -337,6 +362,8 @@ skep standby convert shop_db
 skep standby switch shop_db
 # Its node has crashed: go on from the copy
 skep standby promote shop_db
+# On the last node of three, when the two others are off
+skep standby resume
 )text";
 
 }  // namespace

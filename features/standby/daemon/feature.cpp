@@ -2,7 +2,7 @@
 // /skep/v1.
 //
 //   GET  /standbys                      [{"ID", "Name", "Volumes", "Services", "Node", "Hostname", "Period",
-//                                       "State", "Problem", "Failure", "CanPromote", "MoveTo", "IsStuck",
+//                                       "State", "Auto", "Promotion", "Problem", "Failure", "CanPromote", "MoveTo", "IsStuck",
 //                                       "HasLeft", "Unchecked", "IDs", "Copy", "Others", "Losers"}]
 //   POST /standbys/ID/move?to=          begins a switch, and answers {"To"}; the set's own node calls it off
 //   POST /standbys/ID/promote?to=       returns when the copy on that node is the live volume
@@ -43,6 +43,8 @@ nlohmann::json describe(const store::View& view, const Set& set, model::WallTime
       {"Hostname", row.hostname},
       {"Period", row.period.count()},
       {"State", kStateNames[static_cast<size_t>(standing.state)]},
+      {"Auto", standing.automatic},
+      {"Promotion", standing.promotion},
       {"Problem", standing.problem ? standing.problem->what + ": " + standing.problem->why : ""},
       {"MoveTo", row.move_to ? row.move_to.str() : ""},
       {"Failure", failure_text(view, row)},

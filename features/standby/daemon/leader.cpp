@@ -26,7 +26,7 @@ using Attempt = asio::awaitable<StandbyFailure>;
 
 constexpr size_t kDriverNameBytesMax = 255;
 constexpr size_t kJobsMax = 16;  // besides switches; each has up to two tunnels
-constexpr milliseconds kLookPeriod{500}, kWatchPeriod{250}, kStopCheckPeriod{20};
+constexpr milliseconds kLookPeriod{250}, kWatchPeriod{250}, kStopCheckPeriod{20};
 constexpr seconds kIdlePeriod{2}, kLeaseRenewalPeriod{5};
 constexpr int kLookRestFactor = 10;
 // How long a job may see no byte. A large snapshot takes minutes to reach a slow disk.
@@ -225,14 +225,19 @@ class Leader {
   asio::awaitable<Status> start_due_jobs() {
     api::LargeRead read = co_await api::LargeRead::begin(context_);
     SKEP_CO_TRY_ASSIGN(const store::View* view, read.store());
-    // Switches come first, and then the set that has waited longest.
+    // Promotions and switches come first, and then the set that has waited longest.
     std::multimap<std::pair<bool, model::WallTime>, Job> due;
     const auto find = [&due, view, busy = running_, now = context_.options.now()] {
       for (const Set& set : sets_in(*view)) {
-        if (std::ranges::any_of(set.rows, [&](const auto& row) { return busy.contains(row->id); }))
-          continue;
-        if (auto job = next_job(*view, set, now))
-          due.emplace(std::pair(job->begin.job != JobKind::switch_over, set.latest().ended_at),
+        std::optional<Job> job = due_promotion(*view, set, now);
+        const auto is_busy = [&](const auto& row) {
+          return busy.contains({row->id, true}) || (!job && busy.contains({row->id, false}));
+        };
+        if (std::ranges::any_of(set.rows, is_busy)) continue;
+        if (!job) job = next_job(*view, set, now);
+        if (job)
+          due.emplace(std::pair(job->begin.job != JobKind::switch_over && !job->begin.is_automatic,
+                                set.latest().ended_at),
                       *job);
       }
       return Status();
@@ -240,7 +245,7 @@ class Leader {
     SKEP_CO_TRY(co_await read.run(find));
     for (const auto& [rank, job] : due) {
       if (rank.first && running_.size() >= kJobsMax) break;
-      running_.insert(job.begin.rows.front().id);
+      running_.insert({job.begin.rows.front().id, job.begin.is_automatic});
       async::spawn(context_.loop.get_executor(), run_due(job));
     }
     co_return Status();
@@ -250,11 +255,15 @@ class Leader {
     const model::StandbyId id = job.begin.rows.front().id;
     const Status done = co_await async::catching(run_job(context_, job));
     if (done && job.begin.job == JobKind::copy) prefetch_images(id, job.begin.node);
+    if (job.begin.is_automatic)
+      base::log_warning("standby",
+                        done ? "a copy was promoted, because its volume's node fell silent"
+                             : "a promotion has failed: " + done.error().message);
     // A job that can't even begin leaves no failure in its rows, which would delay the next.
     const seconds backoff =
         done || done.error().kind == ErrorKind::precondition ? seconds(0) : kIdlePeriod;
     co_await async::sleep_for(backoff);
-    running_.erase(id);
+    running_.erase({id, job.begin.is_automatic});
     has_news_ = true;
     ended_.notify();
   }
@@ -276,7 +285,8 @@ class Leader {
   }
 
   api::Context& context_;
-  std::set<model::StandbyId> running_;  // the first row of each set that has a job
+  // The first row of each set that has a job, and whether that is a promotion.
+  std::set<std::pair<model::StandbyId, bool>> running_;
   std::map<std::pair<NodeId, std::string>, base::MonoTime> pulled_at_;
   async::Signal ended_{context_.loop.get_executor()};
   bool has_news_ = false;  // a job has ended since the last look

@@ -1,4 +1,4 @@
-// What standbys add to the core: a label, a planner module, one write, and a check of the status.
+// What standbys add to the core: labels, a planner module, one write, and a check of the status.
 // SPDX-License-Identifier: Apache-2.0
 #include "features/standby/feature.hpp"
 
@@ -9,6 +9,8 @@
 #include "core/rules/project_folders.hpp"
 #include "core/scheduler/groups.hpp"
 #include "core/store/volumes.hpp"
+#include "features/standby/rules/automatic.hpp"
+#include "features/standby/rules/jobs.hpp"
 #include "features/standby/rules/requests.hpp"
 #include "features/standby/rules/rows.hpp"
 #include "features/standby/rules/standing.hpp"
@@ -69,6 +71,8 @@ bool moves_data_of(const store::View& view, const model::Task& task) {
         (!own.empty() && std::ranges::count(own, row->name) == 0))
       continue;
     const Set set = set_of(view, row);
+    if (view.node(task.node)->is_shutting_down())
+      return refuge_from_shutdown(view, set).has_value();
     const auto can_take = [&](const store::Row<model::Node>& node) {
       return node->id != task.node && check_candidate(view, set, node);
     };
@@ -77,6 +81,12 @@ bool moves_data_of(const store::View& view, const model::Task& task) {
     return has_refuge && set.is_checked() && bind_of(view, set).empty();
   }
   return false;
+}
+
+bool is_switching_off(const store::View& view, model::NodeId node, model::WallTime) {
+  return nullptr != view.first<model::Standby>([&](const model::Standby& row) {
+    return row.node == node && refuge_from_shutdown(view, set_of(view, view.get(row.id)));
+  });
 }
 
 std::string way_to_data(const store::View& view, const model::Data& data) {
@@ -103,10 +113,12 @@ bool lacks_volumes(const store::View& view, const model::Service& service) {
 std::string assess(const store::View& view, model::WallTime now,
                    std::vector<status::Problem>& problems) {
   size_t count = 0, current = 0, beginning = 0;
+  std::string promotions;
   for (const Set& set : sets_in(view)) {
     if (set.latest().retired) continue;
     const Standing standing = standing_of(view, set, now);
     if (standing.problem) problems.push_back(*standing.problem);
+    if (!standing.promotion.empty()) promotions += "\n" + standing.promotion;
     ++count;
     beginning += !standing.copy && !standing.problem;
     current += standing.copy &&
@@ -121,7 +133,7 @@ std::string assess(const store::View& view, model::WallTime now,
   }
   if (count == 0) return "";
   return fmt::format("{} of {} up to date", current, count) +
-         (beginning == 0 ? "" : fmt::format("; {} being copied", beginning));
+         (beginning == 0 ? "" : fmt::format("; {} being copied", beginning)) + promotions;
 }
 
 constexpr model::FeatureLabel kLabels[] = {
@@ -131,6 +143,12 @@ constexpr model::FeatureLabel kLabels[] = {
      .guards_data = [](const std::string&) { return true; },
      .needs_snapshots = true,
      .may_be_off = true},
+    {.name = kPromoteAfterLabel,
+     .needs = model::Role::deploy,
+     .validate = &validate_automatic,
+     .may_be_off = true},
+    {.name = kMaxLossLabel, .needs = model::Role::deploy, .validate = &validate_automatic},
+    {.name = kPromotionsLabel, .needs = model::Role::deploy, .validate = &validate_automatic},
 };
 
 }  // namespace
@@ -138,10 +156,12 @@ constexpr model::FeatureLabel kLabels[] = {
 constinit const model::FeatureRules kRules = {
     .name = "standbys",
     .labels = kLabels,
+    .admit_service = &admit_automatic,
     .amend_rollback = &keep_label,
     .warn = &warn,
     .make_module = &make_rows,
     .moves_data_of = &moves_data_of,
+    .delays_shutdown = &is_switching_off,
     .way_to_data = &way_to_data,
     .apply = &apply_request,
     .assess = &assess,

@@ -7,6 +7,7 @@
 #include "core/data/where.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/store/volumes.hpp"
+#include "features/standby/rules/automatic.hpp"
 
 namespace skep::standby {
 namespace {
@@ -17,6 +18,7 @@ using std::chrono::minutes, std::chrono::seconds;
 constexpr seconds kForeignJobGrace{5};  // for a promotion, which any manager may run
 constexpr seconds kBackoffMax{30};
 constexpr seconds kDropRetry{10};
+constexpr seconds kPromotionRetry{1};
 constexpr seconds kVerifyPeriod{30};  // a disk or a person may remove a volume between two copies
 constexpr minutes kStandbyPatience{10};  // a reboot must not cause a new copy of everything
 constexpr minutes kCandidateRetry{1};    // meanwhile a worse node keeps its copy up to date
@@ -200,6 +202,26 @@ Result<NodeId> choose_target(const store::View& view, const Set& set, WallTime n
              : best;
 }
 
+std::optional<NodeId> refuge_from_shutdown(const store::View& view, const Set& set) {
+  const store::Row<model::Node> node = view.node(set.latest().node);
+  const std::optional<StandbyCopy> copy = set.standby();
+  if (!node || !node->is_ready() || !node->is_shutting_down() || !copy || copy->keep_before != 0 ||
+      set.latest().retired || has_failed(set.latest()) || is_leased(view, set) ||
+      !check_move(view, set, copy->node))
+    return std::nullopt;
+  return copy->node;
+}
+
+std::optional<Job> due_promotion(const store::View& view, const Set& set, WallTime now) {
+  if (!check_released(view, set, now) ||
+      (set.latest().ended_at <= now && now - set.latest().ended_at < kPromotionRetry))
+    return std::nullopt;
+  Result<Job> job = promotion(view, set, now);
+  if (!job) return std::nullopt;
+  job->begin.is_automatic = true;
+  return *job;
+}
+
 std::optional<Job> next_job(const store::View& view, const Set& set, WallTime now) {
   const Standby& row = set.latest();
   if (row.ended_at < row.begun_at && now - row.begun_at < kForeignJobGrace) return std::nullopt;
@@ -220,6 +242,8 @@ std::optional<Job> next_job(const store::View& view, const Set& set, WallTime no
     return is_up(view, row.failure.node)
                ? std::optional(make_job(view, set, JobKind::check, row.failure.node, now))
                : std::nullopt;
+  if (const std::optional<NodeId> to = refuge_from_shutdown(view, set))
+    return next_move(view, set, *to, now);
   if (row.move_to || view.node(row.node)->is_drained()) {
     const Result<NodeId> to = row.move_to ? row.move_to : choose_refuge(view, set);
     if (auto job = to ? next_move(view, set, *to, now) : std::nullopt) return job;

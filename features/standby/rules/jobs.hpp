@@ -7,7 +7,7 @@
 //     check         the node marks the volumes, if it can send them; later, both nodes verify what they have
 //     copy          take a snapshot, prepare the other node, transfer
 //     switch_over   stop the tasks, prepare, seal, transfer, activate; the nodes then swap their roles
-//     promote       activate; only a person asks for this
+//     promote       activate; a person asks for this, or the set's fence is released
 //     drop          a node removes its copy
 //     release       the live volume loses its snapshots and its mark; only then is a retired copy known to be needless
 //
@@ -41,6 +41,11 @@ Result<model::NodeId> choose_target(const store::View& view, const Set& set, mod
 // The same as if the set's node were drained. Errors: also those of check_move().
 Result<model::NodeId> choose_refuge(const store::View& view, const Set& set);
 
+// The standby's node, if the set's own node shuts down and a switch is worth its wait. One that fails isn't repeated.
+std::optional<model::NodeId> refuge_from_shutdown(const store::View& view, const Set& set);
+
+// The promotion that needs no person, if it is due. It waits for no other job.
+std::optional<Job> due_promotion(const store::View& view, const Set& set, model::WallTime now);
 // The job that is due, if any. Requires: the caller runs no job of this set.
 std::optional<Job> next_job(const store::View& view, const Set& set, model::WallTime now);
 // The job that promotes the set's standby. Errors: conflict.

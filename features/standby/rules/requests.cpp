@@ -3,9 +3,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "features/standby/rules/requests.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 
 #include "core/base/printable.hpp"
+#include "core/base/time_text.hpp"
 #include "core/data/changes.hpp"
 #include "core/data/moves.hpp"
 #include "core/data/operations.hpp"
@@ -14,7 +17,9 @@
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/mounts.hpp"
 #include "features/standby/feature.hpp"
+#include "features/standby/rules/automatic.hpp"
 #include "features/standby/rules/rows.hpp"
+#include "features/standby/rules/standing.hpp"
 
 namespace skep::standby {
 namespace {
@@ -143,7 +148,9 @@ struct Write {
     entry_for(row, *other) = {other->id, other->description.hostname, change.epoch, row.begun_at};
     row.took = now - row.begun_at;
     const store::Row<model::Node> own = draft.node(row.node);
-    row.catch_ups = row.move_to || (own && own->is_drained()) ? row.catch_ups + 1 : 0;
+    row.catch_ups = row.move_to || (own && (own->is_drained() || own->is_shutting_down()))
+                        ? row.catch_ups + 1
+                        : 0;
     if (!is_allowed(draft, set, other->id)) return;
     for (StandbyCopy& copy : row.copies) {
       if (copy.node == other->id || std::exchange(copy.obsolete, true)) continue;
@@ -167,6 +174,9 @@ struct Write {
     if (row.failure.kind == Fault::replaced) former.snapshot = 0;
     if (const auto node = draft.node(row.node); node && !node->has_left())
       row.copies.push_back(former);
+    std::erase_if(row.promoted_at,
+                  [&](model::WallTime time) { return now - time >= kPromotionShownFor; });
+    if (change.is_automatic) row.promoted_at.push_back(now);
     row.node = other->id;
     row.hostname = other->description.hostname;
     row.move_to = {};
@@ -185,6 +195,22 @@ struct Write {
     }
   }
 
+  void announce_promotion() const {
+    const model::Standby& row = set.latest();
+    const std::string what = fmt::format(
+        "{0} went on from its copy on {1} at {2} UTC, because {3} fell silent. It lacks up to {4} "
+        "of writes, and {5} more if that was only "
+        "cut off. {3} keeps them in a volume {6}.spare-DATE once it is back",
+        row.set, other->shown_name(), model::time_text(now).substr(0, 19).replace(10, 1, " "),
+        row.hostname, age_text(age_of(draft, set, *set.standby(), now)),
+        age_text(fence_of(draft, set)->lease), set.rows.front()->name);
+    edit([&](Standby& one) { one.promotion_note = what; });
+    model::Cluster cluster = *draft.cluster();
+    cluster.notifications.add_news(
+        {"promotion/" + row.set, false, what, "skep volume ls --all-nodes", now});
+    draft.put(std::move(cluster));
+  }
+
   Status hand_over() const {
     SKEP_TRY(check_upgraded(draft));
     if (std::ranges::any_of(set.rows, [&](const auto& row) { return !draft.get(row->data); }))
@@ -194,9 +220,12 @@ struct Write {
         return fail(ErrorKind::conflict,
                     set.latest().hostname + " is back, so nothing was promoted");
       SKEP_TRY(check_takeover(draft, set, change.node));
+      if (change.is_automatic) SKEP_TRY(check_released(draft, set, now));
       if (is_up(draft, set.latest().node)) SKEP_TRY(data::check_no_one_off(draft, lease()));
       data::stop_users(draft, lease(), ids, now);
       release_stranded_folders();
+      if (change.is_automatic) announce_promotion();
+      if (const data::FenceRow fence = fence_of(draft, set)) data::close_fence(draft, *fence);
     } else {
       const store::Row<model::Operation> stop = draft.get(set.latest().lease);
       if (!stop || !data::wait_reason(draft, *stop).empty())

@@ -10,12 +10,15 @@
 #include "core/orchestrator/restart.hpp"
 #include "core/scheduler/groups.hpp"
 #include "core/store/volumes.hpp"
+#include "features/standby/rules/automatic.hpp"
 #include "features/standby/rules/sets.hpp"
 
 namespace skep::standby {
 namespace {
 
 using model::Standby, model::StandbyCopy, model::Data;
+
+constexpr std::chrono::seconds kSilentLookPeriod{2};
 
 // It has ended before its service's data can move, so it has no say about where that may go.
 bool is_one_off(const model::ServiceSpec& spec) {
@@ -219,6 +222,10 @@ class Rows final : public planner::Module {
       return std::tuple(node.status.state, node.has_left(), node.description.hostname);
     };
     all_due_ |= !change.before || !change.after || facts(*change.before) != facts(*change.after);
+    fences_due_ |= change.before && change.after &&
+                   (data::can_witness(change.before) != data::can_witness(change.after) ||
+                    change.before->spec != change.after->spec ||
+                    change.before->manager.has_value() != change.after->manager.has_value());
   }
   void on_operation(const store::View&, const planner::Change<model::Operation>& change) override {
     if (change.after && change.after->kind == model::Operation::Kind::convert &&
@@ -229,12 +236,21 @@ class Rows final : public planner::Module {
     const auto* change = std::get_if<planner::Change<Standby>>(&any);
     if (change && change->after && change->after->retired)
       due_.insert({change->after->node, change->after->name});
+    if (change) changed_.insert(change->row().id);
+    fences_due_ |= change && (!change->before || !change->after || change->after->retired ||
+                              change->before->node != change->after->node);
+    const auto* fence = std::get_if<planner::Change<model::Fence>>(&any);
+    fences_due_ |= fence && !fence->row().task &&
+                   (!fence->after || fence->after->phase == model::Fence::Phase::over ||
+                    (fence->before && fence->before->heard_at != fence->after->heard_at));
   }
+  std::optional<model::WallTime> next_deadline() const override { return next_look_; }
 
-  void decide(store::Draft& draft, model::WallTime, planner::Batch& batch) override {
+  void decide(store::Draft& draft, model::WallTime now, planner::Batch& batch) override {
     if (!data::is_migrated(draft)) return;
     for (const auto& conversion : std::exchange(converted_, {})) end_backoff(draft, *conversion);
     if (std::exchange(all_due_, false)) {
+      fences_due_ = true;
       std::vector<store::Row<Standby>> rows;
       draft.each<Standby>([&](const store::Row<Standby>& row) { rows.push_back(row); });
       for (const store::Row<Standby>& row : rows) {
@@ -248,9 +264,36 @@ class Rows final : public planner::Module {
       budget.charge(check(draft, volume.first, volume.second));
       return true;
     });
+    keep_fences(draft, now);
   }
 
  private:
+  // Each copy writes its set's rows, so what changes with time is seen then. A set whose node is down has no copies.
+  void keep_fences(store::Draft& draft, model::WallTime now) {
+    std::set<model::StandbyId> due = std::exchange(changed_, {});
+    if (std::exchange(fences_due_, false) || (next_look_ && now >= *next_look_)) {
+      next_look_.reset();
+      std::vector<data::FenceRow> fences;
+      draft.each<model::Fence>([&](const data::FenceRow& fence) {
+        if (!fence->task && fence->phase < model::Fence::Phase::lifting) fences.push_back(fence);
+      });
+      for (const data::FenceRow& fence : fences) {
+        const std::optional<Set> set = follow_fence(draft, *fence);
+        if (set) due.insert(set->rows.front()->id);
+        if (set && store::is_silent(draft, fence->node)) next_look_ = now + kSilentLookPeriod;
+      }
+      for (const auto& service :
+           draft.tagged<model::Service>(store::label_tag(kPromoteAfterLabel))) {
+        for (const auto& row : draft.tagged<Standby>(store::mounted_by_tag(service->name)))
+          due.insert(row->id);
+      }
+    }
+    for (const model::StandbyId id : due) {
+      if (const store::Row<Standby> row = draft.get(id))
+        keep_fence(draft, set_of(draft, row), ids_, now);
+    }
+  }
+
   void add_volumes_of(const store::View& view, const model::Service& service) {
     std::set<std::string> names = {service.name};
     const store::Row<model::ServiceSpec> spec = view.spec_of(service);
@@ -278,6 +321,9 @@ class Rows final : public planner::Module {
 
   model::IdSource& ids_;
   bool all_due_ = true;
+  bool fences_due_ = false;
+  std::set<model::StandbyId> changed_;
+  std::optional<model::WallTime> next_look_;
   std::vector<store::Row<model::Operation>> converted_;
   planner::DueSet<std::pair<model::NodeId, std::string>> due_;
 };

@@ -1,4 +1,4 @@
-// The planner module that keeps one standby row for each volume that should have a standby.
+// The planner module that keeps one standby row for each volume that should have a standby, and the sets' fences.
 //
 // A row is *dormant* while its replica is scaled down or its service is removed, and its copy is kept up
 // to date as before. It is *retired* when the label is removed, or the volume is no longer mounted or is

@@ -7,6 +7,7 @@
 #include "core/base/time_text.hpp"
 #include "core/base/units.hpp"
 #include "core/store/volumes.hpp"
+#include "features/standby/rules/automatic.hpp"
 #include "features/standby/rules/jobs.hpp"
 
 namespace skep::standby {
@@ -107,11 +108,32 @@ struct Assessment {
     }
   }
 
+  // Also amends the problem of a set whose node is down.
+  void assess_automatic() {
+    const data::FenceRow fence = fence_of(view, set);
+    std::string why = why_manual(view, set, now);
+    if (why.empty()) why = data::why_unarmed(view, row.node, fence);
+    standing.automatic = !why.empty() ? "no" : data::is_armed(fence) ? "armed" : "arming";
+    if (standing.state == State::down && standing.problem) {
+      if (!data::is_armed(fence))
+        why =
+            why_manual(view, set, now).empty() ? "it wasn't armed when that node fell silent" : why;
+      if (why.empty() && !data::can_release(view, fence)) why = "one of its witnesses is down too";
+      standing.problem->why = (why.empty() ? "it is promoted without a person once its wait is over"
+                                           : "it needs a person, because " + why) +
+                              "; " + standing.problem->why;
+    } else if (!why.empty() && !standing.problem && standing.state == State::ok) {
+      report(State::ok, row.set + " wouldn't be promoted without a person", why);
+      // A node that is away has a problem of its own, or is expected back.
+      for (const auto& manager : view.tagged<model::Node>(store::kManagerTag)) {
+        if (standing.problem && !fence) blame(manager->id);
+      }
+    }
+  }
+
   Standing run() {
     const store::Row<model::Node> node = view.node(row.node);
-    const model::WallTime until = node && node->status.down_since ? node->status.down_since : now;
-    if (standing.copy)
-      standing.age = std::max<model::Nanoseconds>(until - standing.copy->taken_at, {});
+    if (standing.copy) standing.age = age_of(view, set, *standing.copy, now);
     const std::string convert = "skep standby convert " + row.set;
     if (store::is_silent(view, row.node)) {
       const bool may_return = node && !node->has_left();
@@ -140,6 +162,9 @@ struct Assessment {
       if (!standing.problem) assess_move();
       if (!standing.problem && standing.state == State::ok) assess_takeover();
     }
+    if (is_automatic(view, set)) assess_automatic();
+    if (!row.promoted_at.empty() && now - row.promoted_at.back() < kPromotionShownFor)
+      standing.promotion = row.promotion_note;
     return standing;
   }
 };
@@ -148,6 +173,15 @@ struct Assessment {
 
 Standing standing_of(const store::View& view, const Set& set, model::WallTime now) {
   return Assessment{view, set, now}.run();
+}
+
+model::Nanoseconds age_of(const store::View& view, const Set& set, const model::StandbyCopy& copy,
+                          model::WallTime now) {
+  const store::Row<model::Node> node = view.node(set.latest().node);
+  const data::FenceRow fence = fence_of(view, set);
+  const model::WallTime until = node && node->status.down_since ? node->status.down_since : now;
+  return std::max<model::Nanoseconds>(
+      std::max(until, fence ? fence->heard_at : until) - copy.taken_at, {});
 }
 
 std::string failure_text(const store::View& view, const model::Standby& row) {

@@ -24,10 +24,13 @@ struct Standing {
   State state = State::ok;
   std::optional<model::StandbyCopy>
       copy{};  // Set::standby(), unless that has to catch up after a promotion
-  // Of `copy`. It stops growing when the set's node is marked as down, so it is what a promotion
+  // Of `copy`. It stops growing when the set's node is marked as down, or when its witnesses last heard it, so it is what a promotion
   // loses if that node has stopped. After the node's removal it is only an upper bound.
   model::Nanoseconds age{};
   std::optional<status::Problem> problem{};
+  std::string automatic =
+      "off";                // whether it is promoted without a person: "armed", "arming" or "no"
+  std::string promotion{};  // Standby::promotion_note, for a week
 };
 inline constexpr std::array<std::string_view, 11> kStateNames = {
     "ok",   "checking",    "copying",  "moving",   "behind", "unusable",
@@ -35,6 +38,9 @@ inline constexpr std::array<std::string_view, 11> kStateNames = {
 
 // Requires: the set isn't retired.
 Standing standing_of(const store::View& view, const Set& set, model::WallTime now);
+// See Standing::age.
+model::Nanoseconds age_of(const store::View& view, const Set& set, const model::StandbyCopy& copy,
+                          model::WallTime now);
 
 // Where and why the row's last job has failed, or "".
 std::string failure_text(const store::View& view, const model::Standby& row);

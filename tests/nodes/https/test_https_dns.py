@@ -2,7 +2,6 @@
 
 SPDX-License-Identifier: Apache-2.0
 """
-import base64
 import os
 import pathlib
 import shutil
@@ -14,29 +13,11 @@ import images
 import pages
 from acme import OUTSIDE, Pebble, create_site, listed, served
 from harness import BIN, FROM_OUTSIDE, Matching, after, all_nodes, background, eventually, needs, node1, node2, node3, run
+from knot import KNOT, TSIG_KEY
 
 pytestmark = [pytest.mark.cluster(3), pytest.mark.endurance, needs("pebble", "lego", "knotd")]
-TSIG_KEY = base64.b64encode(b"the key of the tests").decode()
 VARIABLES = (f"RFC2136_NAMESERVER={OUTSIDE}\nRFC2136_TSIG_KEY=lego\nRFC2136_TSIG_ALGORITHM=hmac-sha256.\nRFC2136_TSIG_SECRET='{TSIG_KEY}'\n"
              "# a comment\nRFC2136_POLLING_INTERVAL=5\n")
-KNOT = """server:
-  listen: {address}@53
-  rundir: {folder}
-database:
-  storage: {folder}
-key:
-  - id: lego
-    algorithm: hmac-sha256
-    secret: {key}
-acl:
-  - id: lego
-    key: lego
-    action: update
-zone:
-  - domain: example.com
-    file: {folder}/zone
-    acl: lego
-"""
 
 
 @pytest.fixture(scope="module")

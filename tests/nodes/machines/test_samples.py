@@ -97,6 +97,15 @@ def test_each_replica_starts_on_its_node_with_its_data(opened):
     check_files_of_stack()
 
 
+def test_its_addresses_are_held_and_its_witnesses_answer(opened):
+    addresses = opened.facts.get("Addresses", [])
+    assert [one["Address"] for one in node1.get("/skep/v1/addresses")] == addresses
+    for address in addresses:
+        eventually(lambda address=address: sum(f" {address}/" in node.run("ip -o address") for node in (node1, node2, node3)), 1)
+    if addresses and standbys.HAS_BTRFS:
+        standbys.armed("ledger")
+
+
 def test_the_next_backup_also_saves_a_volume_without_a_task(opened):
     if opened.has_standby and not standbys.HAS_BTRFS:
         pytest.skip("it needs btrfs in the kernel, btrfs-progs and loop devices")

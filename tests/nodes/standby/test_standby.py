@@ -19,7 +19,7 @@ pytestmark = [needs_btrfs, pytest.mark.cluster(3)]
 def test_a_replica_switches_over_is_promoted_and_loses_its_standby():
     serve("db", volumes=("data", "logs"))
     first, second = places("db")
-    assert node1.skep("standby ls") == Matching(rf"^db\.1 +db_data,db_logs +{first} +{second} +\d+s +5s +ok$")
+    assert node1.skep("standby ls") == Matching(rf"^db\.1 +db_data,db_logs +{first} +{second} +\d+s +5s +ok +off$")
     assert node1.skep("volume ls --all-nodes") == Matching(rf"db_data +{second} .*\(standby copy, \d+s behind\)")
     assert node1.api.text("/metrics") == Matching(rf'^skep_standby_age_seconds\{{replica="db.1",node="{first}",standby_node="{second}"')
     second.skep(f"run --rm -v db_data:/data {BUSYBOX} true", fails="is a standby copy on this node")

@@ -52,6 +52,17 @@ Place place_of(model::NodeId node, const std::string& name,
   return {is_share ? model::NodeId() : node, name};
 }
 
+void make_managers(test::World& world) {
+  for (size_t index = 0; index < world.nodes(); ++index) {
+    world.edit(world.node(index), [&](model::Node& node) {
+      node.manager.emplace().raft_id = index + 1;
+      node.role = node.spec.role = model::NodeRole::manager;
+      node.description.data_path = {0x0a4d0001 + static_cast<uint32_t>(index)};
+      node.status.address = node.description.data_path.str();
+    });
+  }
+}
+
 Machines::Machines(size_t nodes) {
   replace_cluster(nodes, "node");
 }

@@ -30,6 +30,9 @@ model::Mount mount_of_kind(const std::string& kind, const std::string& name);
 Place place_of(model::NodeId node, const std::string& name,
                const std::optional<model::VolumeDriverConfig>& driver);
 
+// Makes each node a manager, with the address 10.77.0.NUMBER.
+void make_managers(test::World& world);
+
 inline void must(const Status& done) {
   SKEP_ASSERT(done.has_value(), done.error().message.c_str());
 }

@@ -34,7 +34,7 @@ Status Standbys::wish(const standby::Set& set, model::NodeId to) {
 
 Status Standbys::begin(const standby::Set& set, standby::Job job) {
   SKEP_TRY(write(job.begin));
-  const bool is_foreign = job.begin.job == JobKind::promote;
+  const bool is_foreign = job.begin.job == JobKind::promote && !job.begin.is_automatic;
   running_.push_back({std::move(job), set.latest().set, 0, is_foreign});
   return {};
 }
@@ -52,7 +52,8 @@ bool Standbys::step() {
              std::ranges::count(set.rows, run.job.begin.rows.front().id, &model::Standby::id) > 0;
     };
     if (std::ranges::any_of(running_, is_its)) continue;
-    const auto job = standby::next_job(machines_.view(), set, machines_.world().now());
+    auto job = standby::due_promotion(machines_.view(), set, machines_.world().now());
+    if (!job) job = standby::next_job(machines_.view(), set, machines_.world().now());
     if (const Status begun = job ? begin(set, *job) : Status(); !begun)
       trace(set.latest().set + ": " + begun.error().message);
   }

@@ -1,4 +1,4 @@
-"""Images of WordPress, MariaDB, etcd, Mosquitto and Django, made from Debian's packages and shaped like the official ones.
+"""Images of WordPress, MariaDB, etcd, Mosquitto, Django, hcloud and lexicon, made from Debian's packages and shaped like the official ones.
 
 Only endurance tests need them, so they have a layer of their own instead of base_layer.py's. `./dev test --all` runs
 this file to make that layer, which stays in out/more-apps until this file changes.
@@ -19,9 +19,11 @@ from images import ARCHITECTURE, PATH, REGISTRY, App, Folder, Link, Repository, 
 CACHE = base_layer.CACHE.with_name("more-apps")
 LAYER = CACHE / f"{digest_of(pathlib.Path(__file__).read_bytes())[-12:]}.tar.gz"
 PACKAGES = ["wordpress", "mariadb-server-core", "etcd-server", "etcd-client", "mosquitto", "mosquitto-clients", "python3-django",
-            "python3-psycopg2", "busybox-static"]
+            "python3-psycopg2", "busybox-static", "hcloud-cli", "lexicon", "python3-dnspython", "publicsuffix"]
 
 APPS = {
+    "hetznercloud/cli": App({"Entrypoint": ["hcloud"], "Env": [PATH]}, {}),
+    "lexicon": App({"Cmd": ["lexicon"], "Env": [PATH]}, {}),
     "etcd": App({"Cmd": ["etcd"], "Env": [PATH]}, {"/etcd-data": Folder("root")}),
     "eclipse-mosquitto": App({"Entrypoint": ["/entrypoint.sh"], "Cmd": ["mosquitto", "-c", "/mosquitto/config/mosquitto.conf"], "Env": [PATH]},
                              {"/entrypoint.sh": '#!/bin/sh\nchown -R nobody:nobody /mosquitto\nexec "$@"\n'}),

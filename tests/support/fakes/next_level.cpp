@@ -6,7 +6,7 @@
 namespace skep::model {
 namespace {
 
-constexpr FeatureLevel kNextLevel{static_cast<uint32_t>(FeatureLevel::releases) + 1};
+constexpr FeatureLevel kNextLevel{static_cast<uint32_t>(FeatureLevel::failover) + 1};
 constexpr NewSetting kNextSettings[] = {
     {"the label next-level", kNextLevel, NewSetting::ReadBy::all_nodes,
      [](const ServiceSpec& spec) { return spec.labels.contains("next-level"); }}};

@@ -37,7 +37,7 @@ ufw() { on "$1" /usr/bin/python3 /usr/sbin/ufw "${@:2}" >/dev/null; }
 # Starts ufw with the ports that Swarm's manual names, and no others.
 start_ufw() {
   ufw "$1" allow 2377,7946/tcp
-  ufw "$1" allow 4789,7946/udp
+  ufw "$1" allow 2377,4789,7946/udp
   ufw "$1" --force enable
 }
 
@@ -57,7 +57,7 @@ stop_background() {
 start_firewalld() {
   if on "$1" mkdir /run/dbus 2>/dev/null; then
     on "$1" dbus-daemon --session --fork --address unix:path=/run/dbus/system_bus_socket >/dev/null 2>&1
-    on "$1" firewall-offline-cmd -q --add-port={2377,7946}/tcp --add-port={4789,7946}/udp
+    on "$1" firewall-offline-cmd -q --add-port={2377,7946}/tcp --add-port={2377,4789,7946}/udp
   fi
   in_background "$1" firewalld /usr/sbin/firewalld --nofork --nopid
   wait_until 60 on "$1" firewall-cmd --state

@@ -10,7 +10,7 @@ import harness
 from harness import BIN, DIR, PLUGINS, TREE, Cluster, node1
 
 OLD_SKEP = TREE / "out/skep-1.0/out/bin/skep"
-OLD_LEVEL, NEW_LEVEL = 10, 13
+OLD_LEVEL, NEW_LEVEL = 10, 14
 PLAYGROUND, FILES = pathlib.Path(DIR), node1.folder / "files"
 NEW = {"bin": BIN, "plugins": PLUGINS}  # by the playground's folder that each replaces
 

@@ -41,6 +41,17 @@ def places(name, manager=node1, **deadline):
     return eventually(look, **deadline)
 
 
+def armed(name, **deadline):
+    """Like places(), once the service would be promoted without a person."""
+    found = places(name, **deadline)
+    eventually(lambda: [standby(name)[key] for key in ("Auto", "Problem")], ["armed", ""], **deadline)
+    return found
+
+
+def other_than(*nodes):
+    return next(one for one in all_nodes() if one not in nodes)
+
+
 def taken_at(entry):
     """The Unix time of the copy that an entry of standby() names."""
     seconds, _, fraction = entry["Copy"]["TakenAt"].rstrip("Z").partition(".")

@@ -21,7 +21,7 @@ constexpr char kOpenToRead[] = R"(
   GET:/networks GET:/networks/{id} GET:/volumes GET:/volumes/{name...} GET:/configs GET:/configs/{id}
   GET:/skep/v1/watch GET:/skep/v1/status GET:/skep/v1/status/node GET:/skep/v1/stacks/{name}/history
   GET:/skep/v1/placement-groups GET:/skep/v1/volume-records GET:/skep/v1/backups
-  GET:/skep/v1/backups/volumes GET:/skep/v1/drivers GET:/skep/v1/standbys GET:/skep/v1/progress
+  GET:/skep/v1/backups/volumes GET:/skep/v1/drivers GET:/skep/v1/standbys GET:/skep/v1/addresses GET:/skep/v1/progress
   GET:/skep/v1/volume-nodes POST:/skep/v1/ui/links POST:/skep/v1/ui/logout POST:/skep/v1/ui/tickets
   POST:/skep/v1/ui/connections
   GET:/secrets GET:/secrets/{id} GET:/plugins GET:/plugins/{name...}/json GET:/skep/v1/plugins

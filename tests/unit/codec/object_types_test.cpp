@@ -258,7 +258,9 @@ TEST_CASE("a standby and a change of it round-trip") {
                     1,
                     true,
                     {{9, 1}},
-                    {{{9, 2}}}};
+                    {{{9, 2}}},
+                    {{11}},
+                    "it went on"};
   survives<proto::Standby>(row);
   sample_is_full<proto::Standby>(row);
   const StandbyChange change{StandbyChange::Kind::end,
@@ -266,9 +268,36 @@ TEST_CASE("a standby and a change of it round-trip") {
                              {{row.id, 2, "zfs"}},
                              3,
                              {{5, 6}},
-                             failure};
+                             failure,
+                             true};
   survives<proto::StandbyChange>(change);
   sample_is_full<proto::StandbyChange>(change);
+}
+
+TEST_CASE("a fence and a change of it round-trip") {
+  using namespace skep::model;
+  const Fence row{{{1, 2}},
+                  samples::task().meta,
+                  {{3, 4}},
+                  {{{5, 6}}},
+                  "key",
+                  {"data"},
+                  {{7, 8}},
+                  Nanoseconds(8),
+                  Nanoseconds(10),
+                  Fence::Phase::over,
+                  true,
+                  true,
+                  "it broke",
+                  {{{5, 6}}},
+                  {11},
+                  {12}};
+  survives<proto::Fence>(row);
+  sample_is_full<proto::Fence>(row);
+  const FenceChange change{
+      row.id, Fence::Phase::lifting, Fence::Phase::over, "it broke", {{{5, 6}}}, {11}};
+  survives<proto::FenceChange>(change);
+  sample_is_full<proto::FenceChange>(change);
 }
 
 TEST_CASE("a volume claim round-trips, also before its first move") {

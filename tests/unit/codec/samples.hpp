@@ -41,6 +41,30 @@ inline model::HttpsSettings https_settings() {
           "lego:1"};
 }
 
+inline model::FloatingAddress floating_address() {
+  const model::AddressSpec spec{
+      "shop", model::AddressSpec::Kind::dns, {1}, "a.test", "ovh", "lexicon:1", {"move"},
+      "A=b",  {"node.role==worker"}};
+  return {spec,
+          {{{{1, 2}}, "one"}},
+          {{{{1, 3}}, "two"}},
+          4,
+          "down",
+          true,
+          true,
+          true,
+          5,
+          {{6, 7}},
+          true,
+          {8},
+          9,
+          "no",
+          {{{1, 4}}},
+          {{1, 5}},
+          {10},
+          spec};
+}
+
 inline model::Cluster cluster() {
   model::Cluster c;
   c.id = {{1, 2}};
@@ -99,6 +123,7 @@ inline model::Cluster cluster() {
   c.notifications = {2, {receiver}, model::Nanoseconds(3), {incident}, {{4, incident, {6}, true}},
                      4};
   c.plugins = {installed_plugin()};
+  c.addresses = {floating_address()};
   c.unlock_key = "SWMKEY-1-k";
   c.feature_level = model::kNewestFeatureLevel;
   return c;
@@ -158,6 +183,7 @@ inline model::Node node() {
   n.description.public_key = "new";
   n.public_key = "old";
   n.inner_address = {0xf1000001};
+  n.is_handing_over = true;
   n.overlay_endpoints = {
       {"c", kAddress.network, {"db"}, {0x0a000105}, {{17, 18}}, kAddress.address}};
   return n;
@@ -325,10 +351,11 @@ inline model::Task task() {
   t.status.listening_ports = {80};
   t.former_ports = {81};
   t.served_ports = {82};
+  t.is_fenced = true;
   t.status.unwritten_folders = {"web_conf"};
   t.status.reloaded_version = 2;
   t.status.conditions.set(
-      {model::ConditionKind::unhealthy, "sick", {true, true, true, true, true}, {80, 81}});
+      {model::ConditionKind::unhealthy, "sick", {true, true, true, true, true, true}, {80, 81}});
   t.status.nonlocal_volumes = {"share"};
   t.status.anonymous_volumes = {"web.1.anon-data-1a2b3c4d"};
   t.status.health_checked = true;

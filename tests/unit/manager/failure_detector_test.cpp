@@ -38,6 +38,39 @@ TEST_CASE("the first lease covers the search for the leader, however short the h
   CHECK(group.reaches([&] { return expired; }, dispatcher::kRestartLease / 3) != has_just_started);
 }
 
+TEST_CASE("after a slow election the former leader gets the usual lease, and the others a long one",
+          "[endurance]") {
+  Managers group(3);
+  for (const uint64_t number : {2, 3}) group.add_voter(number);
+  REQUIRE(group.submit(1, [](store::Draft& draft) -> Status {
+    SKEP_TRY(requests::node_ready(draft, Managers::node_id(1), {}, "192.0.2.1", {}));
+    return requests::node_ready(draft, Managers::node_id(3), {}, "192.0.2.3", {});
+  }));
+  std::set<model::NodeId> expired;
+  const auto alive = std::make_shared<int>();
+  FailureDetector detector(
+      group.loop, group.queue(2), [&](model::NodeId node) { expired.insert(node); }, alive);
+  const auto leader = [&] { return group.queue(2).member().raft().leader(); };
+  const auto pass = [&](std::chrono::milliseconds time) {
+    CHECK_FALSE(group.reaches([] { return false; }, time));
+  };
+  group.run_until([&] { return leader() == raft::RaftId{1}; });
+  detector.stop();
+  pass(dispatcher::kLeaderlessMax);
+  group.silent = {1, 3};
+  group.run_until([&] { return leader() == raft::RaftId{}; });
+  detector.stop();
+  pass(dispatcher::kLeaderlessMax);
+  group.silent = {1};
+  group.run_until([&] {
+    if (group.queue(3).leading()) group.queue(3).member().transfer(raft::RaftId{2});
+    return group.queue(2).leading();
+  });
+  detector.start();
+  CHECK(group.reaches([&] { return !expired.empty(); }, dispatcher::kRestartLease / 2));
+  CHECK(expired == std::set{Managers::node_id(1)});
+}
+
 // Regression: a session that changed no row needed no majority, so a deposed leader accepted it.
 TEST_CASE("a leader that is cut off accepts no session, although it still thinks that it leads") {
   Managers group(2);

@@ -14,7 +14,7 @@ using skep::test::World;
 
 namespace {
 
-constexpr FeatureLevel kOld = FeatureLevel::releases;
+constexpr FeatureLevel kOld = FeatureLevel::failover;
 // Invented: see tests/support/fakes/next_level.cpp.
 const FeatureLevel kNew = model::kNewestFeatureLevel;
 

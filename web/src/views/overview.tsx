@@ -44,7 +44,11 @@ export function Overview() {
                 <dt title={Level}>
                   <Badge tone={Level} text={Name} />
                 </dt>
-                <dd>{printable(Summary)}</dd>
+                <dd>
+                  {Summary.split("\n").map((line) => (
+                    <div key={line}>{printable(line)}</div>
+                  ))}
+                </dd>
               </>
             ))}
           </dl>
