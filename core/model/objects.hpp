@@ -607,11 +607,6 @@ struct TaskStatus {
   std::string error() const { return conditions.error(); }
   // Whether the task's health check has failed, and its node is stopping it.
   bool is_unhealthy() const { return conditions.has(ConditionKind::unhealthy); }
-  // See ErrorCauses::lost.
-  bool was_lost() const {
-    return conditions.has(ConditionKind::failed) &&
-           conditions.find(ConditionKind::failed)->causes.lost;
-  }
 };
 
 // Identifies one replica of a service: by a number or, in the global modes, by a node.

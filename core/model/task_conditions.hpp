@@ -80,6 +80,10 @@ struct Conditions {
   bool has(ConditionKind kind) const { return !all.empty() && find(kind) != nullptr; }
   // Whether `port` is among those of the condition required_ports_closed.
   bool is_port_closed(uint16_t port) const;
+  // See ErrorCauses::lost.
+  bool is_lost() const {
+    return has(ConditionKind::failed) && find(ConditionKind::failed)->causes.lost;
+  }
 
   // Adds the condition, or replaces the one of its kind. Returns whether that changed anything.
   bool set(TaskCondition condition);

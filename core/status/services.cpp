@@ -95,8 +95,8 @@ SlotStory story_of(const store::View& view, const model::ServiceSpec& spec,
       const bool has_failed = (state == TaskState::failed || state == TaskState::rejected ||
                                (state == TaskState::complete && !may_complete(spec))) &&
                               !update::replaces_tasks(view.spec_of(*task)->task, spec.task);
-      story.recent_failures +=
-          has_failed && !task->status.was_lost() && now - changed_at(*task) < kFailureMemory;
+      story.recent_failures += has_failed && !task->status.conditions.is_lost() &&
+                               now - changed_at(*task) < kFailureMemory;
       if (last && changed_at(*task) < changed_at(*last)) continue;
       last = task.get();
       story.failed = has_failed ? last : nullptr;

@@ -134,7 +134,7 @@ class Judge::Reading {
     const bool is_recent = status.applied_at >= judge_.terms_.since;
     const bool is_done = status.state == TaskState::complete && task->served_ports.empty();
     if (has_failed(*task) || (status.state == TaskState::complete && !is_done)) {
-      is.failures += is_recent && !status.was_lost();
+      is.failures += is_recent && !status.conditions.is_lost();
       if (!is.ended || is.ended->status.applied_at <= status.applied_at) is.ended = task;
     }
     is.completed |= is_done;

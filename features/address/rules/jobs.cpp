@@ -80,11 +80,14 @@ if up - found.keys():
 if down & found.keys():
     change("delete", down & found.keys())
     found = records()
-# A record from before may be cached for hours. A provider's own minimum shows only in one that was just made.
+# A record from before may be cached for hours, and a provider's own minimum shows only in a new one. Making one anew
+# also proves new keys.
 lowest = int(ttl) if age == "new" else min(found.get(one, 0) for one in up)
 for one in sorted(up):
-    if found.get(one, 0) > lowest and len(found) > 1:
+    if len(found) > 1 and (found.get(one, 0) > lowest or age == "new" and one == min(up)):
         change("delete", [one])
+        if one in records():
+            sys.exit("The provider hasn't deleted a record. Do the keys allow that, for this zone?")
         change("create", [one])
         found = records()
 if (longest := max(found.get(one, 0) for one in up)) > 600:

@@ -24,6 +24,8 @@ def programs(marked_cluster):
     node1.promote(node2, node3)
     more_images.push("hetznercloud/cli", "v1.72.1")
     more_images.push("lexicon", "latest")
+    for node in all_nodes():  # their layer is far larger than the real images
+        node.skep("pull -q lexicon", timeout_s=None)
 
 
 def shown(manager=node1):

@@ -24,7 +24,7 @@ using namespace std::chrono_literals;
 using Phase = model::Fence::Phase;
 
 constexpr size_t kAll = Site::kMachines;
-constexpr int kFaultyTicks = 120, kLastTicksMax = 200, kTicksUntilDown = 6;
+constexpr int kFaultyTicks = 120, kLastTicksMax = 800, kTicksUntilDown = 6;
 constexpr uint64_t kSeedsForBrokenMax = 5000;
 
 class Night {
@@ -50,7 +50,7 @@ class Night {
     is_faulty_ = true;
     for (int tick = 0; tick < kFaultyTicks && !failure_; ++tick) {
       if (tick == blow_at) cause_fault(home_, random_.per_mille(300) ? 0 : 4);
-      if (random_.per_mille(fault_rate)) cause_fault(random_.below(kAll), random_.below(12));
+      if (random_.per_mille(fault_rate)) cause_fault(random_.below(kAll), random_.below(13));
       step();
     }
     is_faulty_ = false;
@@ -104,8 +104,10 @@ class Night {
                     [&](const auto& link) { return link.first == index || link.second == index; });
     if (kind == 7 || kind == 8) own.is_on = own.has_skepd = true;
     if (kind == 9) world().forget_and_replan();
+    if (kind == 12 && own.has_skepd && own.has_companion && !has_share_)
+      site_.restart_containers(index);
     // The leader may be wrong about a node, and about how long that has been down.
-    if (kind >= 10 && has_quorum() && !(is_calm_ && index == home_)) {
+    if ((kind == 10 || kind == 11) && has_quorum() && !(is_calm_ && index == home_)) {
       world().lose(index);
       unheard_[index] = -static_cast<int>(random_.below(60));
       if (kind == 11 && !is_calm_) world().pass(61s);
@@ -165,6 +167,9 @@ class Night {
                      world().now()));
     if (change.to != change.from && change.to == Phase::armed) ++counts_["armings"];
     if (change.to == Phase::released) ++counts_["releases"];
+    // A crash right after a decision is the one that a forgotten write shows in.
+    if (is_faulty_ && change.to != change.from && random_.per_mille(300))
+      cause_fault(random_.below(kAll), 2);
   }
 
   void lead() {

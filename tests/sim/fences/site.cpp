@@ -134,6 +134,19 @@ void Site::kill_companion(size_t index) {
   ++machines[index].companions;
 }
 
+void Site::restart_containers(size_t index) {
+  for (const auto& [id, container] : cluster_.containers) {
+    // A node starts no task again that it has been told to stop.
+    const store::Row<model::Task> task = cluster_.view().task(id);
+    const bool is_told = !cluster_.node(index)->is_down() && (!task || !task->wanted());
+    if (container.task.node != cluster_.world().node(index) || is_told) continue;
+    admitted_.erase(id);
+    std::erase_if(machines[index].gates,
+                  [own = id](const auto& gate) { return gate.first.first == own; });
+  }
+  admit_containers();
+}
+
 void Site::power_off(size_t index) {
   kill_companion(index);
   machines[index].is_on = machines[index].has_skepd = false;

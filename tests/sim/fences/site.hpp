@@ -63,6 +63,8 @@ class Site {
   // As the route of orders.
   fence::Report obey(size_t index, const fence::Duty& order);
   void kill_companion(size_t index);
+  // Its containers start anew, in new namespaces, and without the managers.
+  void restart_containers(size_t index);
   void power_off(size_t index);
 
   std::array<Machine, kMachines> machines;
