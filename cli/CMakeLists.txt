@@ -10,7 +10,7 @@ set(SKEP_HEADERS json)
 
 skep_library(skep_engine_client
   SOURCES client/connection.cpp client/contexts.cpp client/destination.cpp client/dialer.cpp
-    client/engine_client.cpp client/http.cpp client/ssh.cpp
+    client/engine_client.cpp client/http.cpp client/ssh.cpp client/user_files.cpp
   LINK skep_os skep_model PRIVATE_LINK skep_cli_text Boost::headers OpenSSL::SSL nlohmann_json::nlohmann_json)
 
 # Values, tables, templates, histories, the progress display's rules: no socket, no clock.

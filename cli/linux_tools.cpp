@@ -11,6 +11,7 @@
 #include <map>
 #include <nlohmann/json.hpp>
 
+#include "cli/client/user_files.hpp"
 #include "cli/output/terminal.hpp"
 #include "cli/playground/commands.hpp"
 #include "cli/plugin/console.hpp"
@@ -111,7 +112,7 @@ struct PluginRunOptions {
 // Accepts a literal JSON object or the path of a file that contains one.
 Result<std::string> config_text(const std::string& given) {
   if (given.starts_with('{')) return given;
-  return or_error(ErrorKind::invalid, os::read_file(given));
+  return read_text_file(given);
 }
 
 Result<int> run(const PluginRunOptions& given, const Strings& arguments) {

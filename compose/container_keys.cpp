@@ -5,6 +5,7 @@
 
 #include "compose/translator.hpp"
 #include "core/base/base64.hpp"
+#include "core/base/text_file.hpp"
 #include "core/rules/host_grants.hpp"
 
 namespace skep::compose {
@@ -51,7 +52,11 @@ Status translate_security_option(ServiceDraft& service, const Node& option) {
   } else if (name == "seccomp") {
     const bool is_inline = value.find("\"defaultAction\"") != value.npos;  // as an export has it
     const std::string folder = value.starts_with('/') ? "" : service.stack.project.folder + "/";
-    const Result<std::string> profile = is_inline ? value : service.stack.disk.read(folder + value);
+    const Result<std::string> profile =
+        is_inline ? value
+                  : service.stack.disk.read(folder + value).and_then([&](const std::string& bytes) {
+                      return model::text_of_file(value, bytes);
+                    });
     if (!profile) return option.at.refuse(profile.error().message);
     privileges["Seccomp"]["Mode"] = "custom";
     privileges["Seccomp"]["Profile"] = model::to_base64(*profile);

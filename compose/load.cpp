@@ -320,7 +320,11 @@ class Loader {
     Project project;
     Scope scope{options_.variables, options_.folder, budget_, project.warnings};
     std::vector<std::string> env_files, files;
-    for (const std::string& file : options_.env_files) env_files.push_back(scope.resolve(file));
+    for (const std::string& file : options_.env_files.empty()
+                                       ? split(setting("COMPOSE_ENV_FILES"), ',')
+                                       : options_.env_files) {
+      if (!file.empty()) env_files.push_back(scope.resolve(file));
+    }
     SKEP_TRY_ASSIGN(files, choose_files(scope, env_files));
     if (files[0] != "-") scope.folder = Path(files[0]).parent_path();
     SKEP_TRY(read_variables(env_files, scope));
@@ -341,6 +345,12 @@ class Loader {
   }
 
  private:
+  // One of Compose's settings that choose the env files, and so can't be in them.
+  std::string setting(const std::string& name) const {
+    const auto found = options_.variables.find(name);
+    return found == options_.variables.end() ? "" : found->second;
+  }
+
   std::string shown(const std::string& path) const {
     if (path == "-") return "input";
     return path.starts_with(options_.folder + "/") ? path.substr(options_.folder.size() + 1) : path;
@@ -358,10 +368,14 @@ class Loader {
   // Reads the env files, and adds their variables to those that `scope` provides for ${NAME}
   // substitution. A variable that is already set keeps its value.
   Status read_variables(std::vector<std::string> files, Scope& scope) {
+    const std::string disabled = model::lower_case(setting("COMPOSE_DISABLE_ENV_FILE"));
+    const bool wants_dot_env = disabled.empty() || is_among(disabled, "0 f false");
+    if (!wants_dot_env && !is_among(disabled, "1 t true"))
+      return fail(ErrorKind::invalid, "COMPOSE_DISABLE_ENV_FILE must be true or false");
     Variables found;
     if (options_.env_text) {
       SKEP_TRY(parse_env_file("variables", *options_.env_text, EnvFormat::usual, scope, found));
-    } else if (files.empty()) {
+    } else if (files.empty() && wants_dot_env) {
       SKEP_TRY_ASSIGN(const std::string usual, first_file(scope.folder, ".env"));
       if (!usual.empty()) {
         SKEP_TRY(check_stays_inside(disk_, scope.folder, usual));
@@ -382,8 +396,10 @@ class Loader {
     if (files.empty()) {
       SKEP_TRY(read_variables(env_files, scope));
       const auto listed = scope.variables.find("COMPOSE_FILE");
+      const auto separator = scope.variables.find("COMPOSE_PATH_SEPARATOR");
+      const bool is_usual = separator == scope.variables.end() || separator->second.empty();
       if (listed != scope.variables.end() && !listed->second.empty())
-        files = split(listed->second, ':');
+        files = split(replace_all(listed->second, is_usual ? ":" : separator->second, "\n"), '\n');
     }
     for (std::string& file : files) file = file == "-" ? file : scope.resolve(file);
     for (Path folder = scope.folder; files.empty(); folder = folder.parent_path()) {
@@ -490,7 +506,11 @@ class Loader {
     scope.folder = entry["project_directory"] ? Path(entry["project_directory"].text)
                                               : Path(files[0]).parent_path();
     SKEP_TRY(read_variables(env_files, scope));
-    return read_project(files, scope, entry.at);
+    SKEP_TRY_ASSIGN(Node project, read_project(files, scope, entry.at));
+    for (Node& service : project.member("services").children) {
+      if (service["build"]) service.member("build").fill("context", scope.folder);
+    }
+    return project;
   }
 
   Result<Node> read_project(const std::vector<std::string>& files, const Scope& scope,

@@ -142,6 +142,19 @@ Status decode_number(Node& node, std::string_view type) {
   return {};
 }
 
+// Compose also has weeks and days, as in 1d12h.
+Result<model::Nanoseconds> parse_duration_with_days(std::string_view text) {
+  std::string in_hours;
+  for (const auto& [unit, hours] : {std::pair('w', 7 * 24), {'d', 24}}) {
+    std::string_view rest = text;
+    const std::optional<double> count = model::take_number<double>(rest, std::chars_format::fixed);
+    if (!count || !rest.starts_with(unit)) continue;
+    in_hours += std::to_string(*count * hours) + "h";
+    text = rest.substr(1);
+  }
+  return model::parse_duration(in_hours + std::string(text));
+}
+
 Status decode_scalar(Node& node, std::string_view type, const Scope& scope) {
   if (!node.is_scalar()) return expected(node, "a single value; quote it if it has ': ' in it");
   if (is_among(type, "int real cpus mode")) return decode_number(node, type);
@@ -157,7 +170,7 @@ Status decode_scalar(Node& node, std::string_view type, const Scope& scope) {
     node.kind = Node::Kind::literal;
     node.text = is_among(word, "true yes y on") ? "true" : "false";
   } else if (type == "duration") {
-    const Result<model::Nanoseconds> length = model::parse_duration(node.text);
+    const Result<model::Nanoseconds> length = parse_duration_with_days(node.text);
     if (!length) return expected(node, "a duration such as 1m30s");
     node.amount = length->count();
     node.text = model::format_duration(*length);
@@ -244,6 +257,10 @@ Status decode(Node& node, std::string_view type, const Scope& scope) {
   for (Node& field : node.children) {
     const auto known = fields->find(field.key);
     if (known == fields->end()) {
+      if (is_among(type, "port mount device") && !node["target"] && !node["source"] &&
+          field.is_scalar() && suggestion(field.key, keys_of(type)).empty())
+        return field.at.refuse("a space after the colon makes this a map; write \"" + field.key +
+                               ":" + field.text + "\"");
       const bool is_service = type == "project" && (field["image"] || field["build"]);
       return field.at.refuse("unknown key " + field.key +
                              (is_service ? "; a service belongs under `services:`"

@@ -13,6 +13,10 @@
 namespace skep::compose {
 namespace {
 
+// People put these on a volume, where they would do nothing.
+constexpr std::string_view kServiceLabelsAboutData =
+    "skep.standby skep.volumes skep.volume-overlap";
+
 Status translate_mount(ServiceDraft& service, const Node& mount) {
   const std::string &type = mount["type"].text, &source = mount["source"].text;
   if (is_among(type, "npipe image"))
@@ -62,6 +66,11 @@ Status translate_mount(ServiceDraft& service, const Node& mount) {
     return {};
   }
   if (type == "cluster") return {};
+  for (const Node& label : (*volume)["labels"]) {
+    if (is_among(label.key, kServiceLabelsAboutData) || label.key.starts_with("skep.standby."))
+      return label.at.refuse(
+          label.key + " belongs in the deploy.labels of the service that mounts this volume");
+  }
   write_fields(kVolumeFields, *volume, json["VolumeOptions"]);
   for (const Node& label : mount.take("volume.labels"))
     json["VolumeOptions"]["Labels"][label.key] = label.text;

@@ -1,11 +1,12 @@
-// Expands `${NAME}` variables in Compose files, and parses .env files.
+// Expands `${NAME}` variables in Compose files and .env files.
 //
-// Both parsers consume a string_view from the left. A substituted value is never expanded again.
+// The parser consumes a string_view from the left. A substituted value is never expanded again.
 // SPDX-License-Identifier: Apache-2.0
 #include "compose/variables.hpp"
 
 #include <nlohmann/json.hpp>
 
+#include "core/base/variables_file.hpp"
 #include "core/rules/mounts.hpp"
 
 namespace skep::compose {
@@ -14,7 +15,6 @@ namespace {
 constexpr std::string_view kNameCharacters =
     "0123456789_abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 constexpr size_t kHomeBytesMax = 1024;  // a hostile file may set HOME, and use ~ 100 000 times
-constexpr std::string_view kBlanks = " \t\r";
 
 // Removes up to `size` bytes from the front, and returns them.
 std::string_view consume(std::string_view& text, size_t size) {
@@ -30,10 +30,6 @@ bool skip(std::string_view& text, std::string_view prefix) {
 std::string consume_name(std::string_view& text) {
   if (text.empty() || (text[0] >= '0' && text[0] <= '9')) return {};
   return std::string(consume(text, text.find_first_not_of(kNameCharacters)));
-}
-
-std::string_view without_trailing_blanks(std::string_view text) {
-  return text.substr(0, text.find_last_not_of(kBlanks) + 1);
 }
 
 struct Expansion {
@@ -94,28 +90,6 @@ struct Expansion {
   }
 };
 
-// Consumes the value of a line of an env file. The result has yet to be expanded.
-Result<std::string> consume_value(std::string_view& text, const Position& at) {
-  consume(text, text.find_first_not_of(kBlanks));
-  if (!text.starts_with('"') && !text.starts_with('\'')) {
-    const std::string_view line = consume(text, text.find('\n'));
-    return std::string(without_trailing_blanks(line.substr(0, line.find(" #"))));
-  }
-  const std::string quote(consume(text, 1));
-  constexpr std::pair<std::string_view, std::string_view> kEscapes[] = {
-      {"\\n", "\n"}, {"\\r", "\r"}, {"\\t", "\t"}, {"\\\\", "\\"}, {"\\$", "$$"}};
-  std::string value;
-  while (!skip(text, quote)) {
-    if (text.empty()) return at.refuse("a " + quote + " isn't closed");
-    const size_t before = value.size();
-    for (const auto& [from, to] : kEscapes) {
-      if (value.size() == before && skip(text, from)) value += quote == "'" ? from : to;
-    }
-    if (value.size() == before) value += skip(text, "\\" + quote) ? quote : consume(text, 1);
-  }
-  return quote == "'" ? replace_all(value, "$", "$$") : value;
-}
-
 }  // namespace
 
 std::string Scope::resolve(const std::string& path) const {
@@ -142,26 +116,18 @@ Status parse_env_file(const std::string& name, std::string_view text, EnvFormat 
                       const Scope& scope, Variables& into) {
   Position at{std::make_shared<const std::string>(name), 1, 1};
   const Expansion expansion{scope, into, at};
-  skip(text, "\xEF\xBB\xBF");
-  for (const char* counted = text.data();
-       consume(text, text.find_first_not_of(" \t\r\n")), !text.empty();) {
-    for (; counted != text.data(); ++counted) at.line += *counted == '\n';
-    if (text.starts_with('#')) {
-      consume(text, text.find('\n'));
-      continue;
-    }
-    if (skip(text, "export ")) consume(text, text.find_first_not_of(kBlanks));
-    const std::string key(without_trailing_blanks(consume(text, text.find_first_of("=:\n"))));
-    if (key.empty() || key.find_first_of(" \t\"'") != key.npos)
-      return at.refuse("expected NAME=VALUE");
+  const bool is_raw = format == EnvFormat::raw;
+  SKEP_TRY_ASSIGN(const auto lines,
+                  model::parse_variables_file(
+                      name, text, is_raw ? model::Dialect::docker : model::Dialect::compose));
+  for (const auto& [line, key, value] : lines) {
+    at.line = line;
     SKEP_TRY(scope.budget.spend(at, 1, 0));
-    if (!skip(text, "=") && !skip(text, ":")) {
-      if (const std::string* inherited = expansion.value_of(key)) into[key] = *inherited;
-    } else if (format == EnvFormat::raw) {
-      into[key] = consume(text, text.find('\n'));
-    } else {
-      SKEP_TRY_ASSIGN(const std::string value, consume_value(text, at));
-      SKEP_TRY_ASSIGN(into[key], expansion.expand(value));
+    if (value) {
+      SKEP_TRY_ASSIGN(std::string expanded, is_raw ? *value : expansion.expand(*value));
+      into[key] = std::move(expanded);
+    } else if (const std::string* inherited = expansion.value_of(key)) {
+      into[key] = *inherited;
     }
   }
   return {};

@@ -11,9 +11,13 @@
 #include <nlohmann/json.hpp>
 
 #include "core/base/text.hpp"
+#include "core/base/text_file.hpp"
 
 namespace skep::compose {
 namespace {
+
+constexpr const char* kNoBreakCure =
+    "this has a no-break space, as web pages do; type a space instead";
 
 bool is_null_word(const std::string& text) {
   return text.empty() || is_among(text, "~ null Null NULL");
@@ -21,6 +25,44 @@ bool is_null_word(const std::string& text) {
 
 std::string from_yaml_text(const yaml_char_t* text) {
   return text ? reinterpret_cast<const char*>(text) : "";
+}
+
+// libyaml refuses the dot in `&app.env` and `*app.env`, which YAML allows. So it gets this instead, after
+// any & or * and a name. Where that was in a value, the reader puts the dot back.
+constexpr std::string_view kDot = "_-D-_";
+
+std::string without_dots_in_anchors(std::string_view text) {
+  std::string result;
+  bool is_in_name = false;
+  for (const char one : text) {
+    if (is_in_name && one == '.') {
+      result += kDot;
+      continue;
+    }
+    is_in_name =
+        one == '&' || one == '*' || (is_in_name && model::is_alphanumeric({&one, 1}, "-_"));
+    result += one;
+  }
+  return result;
+}
+
+// What a web page or an editor has done to `line`, which libyaml can only call a syntax error.
+std::string_view damage_in(std::string_view line) {
+  if (line.substr(0, line.find_first_not_of(" \t-")).find('\t') != line.npos)
+    return "YAML is indented with spaces; replace the tab";
+  if (line.find(model::kNoBreakSpace) != line.npos) return kNoBreakCure;
+  return {};
+}
+
+// Refuses a value without quotes that has swallowed what was meant as YAML's syntax.
+Status check_typography(const Node& node) {
+  const std::string space(model::kNoBreakSpace);
+  if (node.text.starts_with(space) || node.text.ends_with(space) ||
+      node.text.starts_with("-" + space) || node.text.find(":" + space) != node.text.npos)
+    return node.at.refuse(kNoBreakCure);
+  if (model::has_curly_quotes(node.text))
+    return node.at.refuse("this has curly quotes; type \" instead");
+  return {};
 }
 
 // Resolves YAML's `<<`. The map's own keys win, and then those of the first merged map.
@@ -41,10 +83,13 @@ Status resolve_merge_key(Node& map) {
 class YamlReader {
  public:
   YamlReader(const std::string& name, std::string_view text, Budget& budget)
-      : file_(std::make_shared<const std::string>(name)), budget_(budget) {
+      : file_(std::make_shared<const std::string>(name)),
+        hides_dots_(text.find(kDot) == text.npos && text.find('\0') == text.npos),
+        text_(hides_dots_ ? without_dots_in_anchors(text) : std::string(text)),
+        budget_(budget) {
     SKEP_ASSERT(yaml_parser_initialize(&parser_) == 1, "there is memory for a parser");
-    yaml_parser_set_input_string(&parser_, reinterpret_cast<const yaml_char_t*>(text.data()),
-                                 text.size());
+    yaml_parser_set_input_string(&parser_, reinterpret_cast<const yaml_char_t*>(text_.data()),
+                                 text_.size());
   }
   YamlReader(const YamlReader&) = delete;
   ~YamlReader() {
@@ -66,9 +111,24 @@ class YamlReader {
  private:
   Position at(const yaml_mark_t& mark) const { return {file_, mark.line + 1, mark.column + 1}; }
 
+  std::string with_dots(const std::string& text) const {
+    return hides_dots_ ? replace_all(text, kDot, ".") : text;
+  }
+
   Status advance() {
     yaml_event_delete(&event_);
     if (yaml_parser_parse(&parser_, &event_) == 1) return {};
+    if (parser_.error == YAML_READER_ERROR) {  // which has no line
+      const std::string_view before = std::string_view(text_).substr(0, parser_.problem_offset);
+      return at({.line = static_cast<size_t>(std::ranges::count(before, '\n'))})
+          .refuse(
+              fmt::format("this isn't UTF-8 text ({}); save the file as UTF-8", parser_.problem));
+    }
+    const std::vector<std::string> lines = split(text_, '\n');
+    for (const yaml_mark_t& mark : {parser_.problem_mark, parser_.context_mark}) {
+      const std::string_view damage = mark.line < lines.size() ? damage_in(lines[mark.line]) : "";
+      if (!damage.empty()) return at(mark).refuse(std::string(damage));
+    }
     std::string why = std::string("not valid YAML: ") + (parser_.problem ? parser_.problem : "");
     if (parser_.context)
       why += fmt::format(" {} from line {}", parser_.context, parser_.context_mark.line + 1);
@@ -80,12 +140,14 @@ class YamlReader {
     node.at = at(event_.start_mark);
     if (event_.type == YAML_ALIAS_EVENT) return read_alias(node, depth);
     // `data.scalar` is valid for list and map events too: all three begin with `anchor` and `tag`.
-    const std::string anchor = from_yaml_text(event_.data.scalar.anchor);
+    const std::string anchor = with_dots(from_yaml_text(event_.data.scalar.anchor));
     const std::string tag = from_yaml_text(event_.data.scalar.tag);
     if (event_.type == YAML_SCALAR_EVENT) {
       const auto& scalar = event_.data.scalar;
       node.text.assign(reinterpret_cast<const char*>(scalar.value), scalar.length);
+      node.text = with_dots(node.text);
       const bool plain = scalar.style == YAML_PLAIN_SCALAR_STYLE && tag != YAML_STR_TAG;
+      if (plain) SKEP_TRY(check_typography(node));
       node.kind = plain && literal_value(node.text) ? Node::Kind::literal : Node::Kind::text;
       if (plain && is_null_word(node.text)) node = {.at = node.at};
     }
@@ -106,7 +168,7 @@ class YamlReader {
   }
 
   Status read_alias(Node& node, size_t depth) {
-    const std::string name = from_yaml_text(event_.data.alias.anchor);
+    const std::string name = with_dots(from_yaml_text(event_.data.alias.anchor));
     const auto found = anchors_.find(name);
     if (found == anchors_.end())
       return node.at.refuse("there is no anchor &" + name + " before here");
@@ -143,6 +205,8 @@ class YamlReader {
   yaml_parser_t parser_{};
   yaml_event_t event_{};
   std::shared_ptr<const std::string> file_;
+  bool hides_dots_;  // not in UTF-16, or if the text has kDot itself
+  std::string text_;
   Budget& budget_;
   std::map<std::string, std::optional<Node>> anchors_;  // nullopt: still being read
 };

@@ -9,7 +9,7 @@ skep_library(skep_no_feature_rules SOURCES no_features.cpp)
 skep_library(skep_model
   SOURCES
     base/address.cpp base/base64.cpp base/ids.cpp base/printable.cpp base/result.cpp base/text.cpp base/time_text.cpp
-    base/schedule.cpp base/units.cpp
+    base/schedule.cpp base/text_file.cpp base/units.cpp base/variables_file.cpp
     templates/functions.cpp templates/syntax.cpp templates/template.cpp templates/value.cpp
     model/objects.cpp model/rollout.cpp model/task_conditions.cpp
     rules/allowed_clients.cpp rules/constraint.cpp rules/docker_paths.cpp rules/features.cpp rules/files.cpp rules/generic_resources.cpp

@@ -27,8 +27,8 @@ OWN = Sysroot(SYSROOT)
 ARCHITECTURE = OWN.architecture
 # The packages whose code is in our own binaries: libraries of headers, containerd's .proto files, and what the static
 # program skep-log links. These are patterns, because some names have a version.
-COMPILED_IN = ("libboost1.*[0-9]-dev", "libcli11-dev", "libexpected-dev", "libtomlplusplus-dev", "libvalijson-dev",
-               "nlohmann-json3-dev", "golang-github-containerd-containerd-dev", "libc6-dev", "zlib1g-dev")
+COMPILED_IN = ("libboost1.*[0-9]-dev", "libcli11-dev", "libexpected-dev", "libtomlplusplus-dev", "libutfcpp-dev",
+               "libvalijson-dev", "nlohmann-json3-dev", "golang-github-containerd-containerd-dev", "libc6-dev", "zlib1g-dev")
 # The last enumerator. It isn't asked of skepd, which may be built for another processor.
 FEATURE_LEVEL = re.search(r"enum class FeatureLevel[^}]* = (\d+),", (HERE / "../core/model/feature_level.hpp").read_text())[1]
 

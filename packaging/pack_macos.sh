@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: Apache-2.0
 set -eu
 cd "$(dirname "$0")/.."
-linked='fmt libarchive libb2 libyaml lz4 openssl@3 xz zstd' compiled_in='boost cli11 nlohmann-json tl-expected xxhash'
+linked='fmt libarchive libb2 libyaml lz4 openssl@3 xz zstd' compiled_in='boost cli11 nlohmann-json tl-expected utf8cpp xxhash'
 # shellcheck disable=SC2086
 brew install --quiet cmake dylibbundler ninja $linked $compiled_in
 

@@ -318,6 +318,9 @@ def check_core_include(path, number, angled, name):
     elif name.startswith("tl/"):
         if path != "core/base/expected.hpp":
             report(path, number, f"{name}: use core/base/expected.hpp")
+    elif name.startswith("utf8cpp/"):
+        if path != "core/base/text_file.cpp":
+            report(path, number, f"{name}: use core/base/text_file.hpp")
     elif angled and name not in CORE_STD and name != "fmt/core.h":
         report(path, number, f"<{name}> in pure code: only standard headers without I/O are allowed")
 

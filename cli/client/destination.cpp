@@ -4,8 +4,7 @@
 
 #include <algorithm>
 
-#include "lib/os_error.hpp"
-#include "sdk/os/files.hpp"
+#include "cli/client/user_files.hpp"
 
 namespace skep::cli {
 namespace {
@@ -28,7 +27,7 @@ Result<std::optional<TlsSettings>> chosen_tls(const ConnectionFlags& flags) {
     const std::string path = flags.tls_files[index].value_or(folder + "/" + file);
     const bool is_needed = flags.tls_files[index] || (tls.verify && pem == &TlsSettings::ca);
     if (!is_needed && !path_exists(path)) continue;
-    SKEP_TRY_ASSIGN(tls.*pem, or_error(ErrorKind::invalid, os::read_file(path)));
+    SKEP_TRY_ASSIGN(tls.*pem, read_text_file(path));
     if ((tls.*pem).empty()) return fail(ErrorKind::invalid, path + " is empty");
   }
   return tls;

@@ -14,11 +14,11 @@
 #include <cerrno>
 #include <cstdlib>
 #include <cstring>
-#include <fstream>
 #include <nlohmann/json.hpp>
 #include <set>
 #include <string>
 
+#include "cli/client/user_files.hpp"
 #include "cli/commands/endpoint_options.hpp"
 #include "cli/commands/mount_option.hpp"
 #include "cli/grammar/grammar.hpp"
@@ -650,20 +650,11 @@ std::string resolved_variable(const std::string& variable) {
 }
 
 Result<Strings> variables_of_file(const std::string& path) {
-  std::ifstream file(path);
-  if (!file)
-    return fail(ErrorKind::not_found,
-                "cannot open the environment file " + path + ": " + std::strerror(errno));
+  SKEP_TRY_ASSIGN(const auto lines, read_variables_file(path, model::Dialect::docker));
   Strings variables;
-  for (std::string line; std::getline(file, line);) {
-    line.erase(0, std::min(line.find_first_not_of(" \t"), line.size()));
-    if (line.ends_with('\r')) line.pop_back();
-    if (line.empty() || line.front() == '#') continue;
-    if (line.front() == '=') {
-      return fail(ErrorKind::invalid, "no variable name on line '" + line + "' of " + path);
-    }
+  for (const model::Assignment& one : lines) {
     // As in docker, skip a line that has only a name, unless our environment gives it a value.
-    std::string variable = resolved_variable(line);
+    std::string variable = one.value ? one.name + "=" + *one.value : resolved_variable(one.name);
     if (variable.find('=') != std::string::npos) variables.push_back(std::move(variable));
   }
   return variables;

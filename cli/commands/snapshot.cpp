@@ -9,10 +9,9 @@
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
-#include <fstream>
-#include <iostream>
 #include <nlohmann/json.hpp>
 
+#include "cli/client/user_files.hpp"
 #include "cli/commands/commands.hpp"
 #include "cli/commands/swarm_lock.hpp"
 #include "cli/output/new_file.hpp"
@@ -36,31 +35,14 @@ struct SecretOptions {
 
 // --- the passphrase ------------------------------------------------------------------------
 
-// Rejects a passphrase that isn't UTF-8: JSON would alter it, so two passphrases could collide.
-Result<std::string> as_text(std::string line) {
-  try {
-    static_cast<void>(Json(line).dump());
-  } catch (const nlohmann::json::exception&) {
-    return fail(ErrorKind::invalid, "the passphrase is not text in UTF-8");
-  }
-  return line;
-}
-
 // Reads the first line; "-" is standard input.
 Result<std::string> passphrase_from(const std::string& path) {
-  std::string line;
-  if (path == "-") {
-    std::getline(std::cin, line);
-  } else {
-    std::ifstream file(path);
-    if (!file) return fail(ErrorKind::invalid, "can't open " + path + ": " + std::strerror(errno));
-    std::getline(file, line);
-  }
-  if (line.ends_with('\r')) line.pop_back();
+  SKEP_TRY_ASSIGN(std::string line, path == "-" ? read_line(STDIN_FILENO) : read_text_file(path));
+  line.resize(std::min(line.find('\n'), line.size()));
   if (line.empty())
     return fail(ErrorKind::invalid,
                 "there is no passphrase in " + path + "; write it on the first line");
-  return as_text(std::move(line));
+  return line;
 }
 
 Result<std::string> ask_passphrase(const std::string& prompt) {
@@ -73,7 +55,7 @@ Result<std::string> ask_passphrase(const std::string& prompt) {
   if (line.empty())
     return fail(ErrorKind::invalid,
                 "an empty passphrase protects nothing; enter one that isn't empty");
-  return as_text(std::move(line));
+  return line;
 }
 
 Result<std::optional<std::string>> new_passphrase(const SecretOptions& options) {

@@ -8,10 +8,10 @@
 #include <nlohmann/json.hpp>
 #include <thread>
 
+#include "cli/client/user_files.hpp"
 #include "cli/commands/commands.hpp"
 #include "cli/commands/service_options.hpp"
 #include "cli/commands/swarm_lock.hpp"
-#include "sdk/os/files.hpp"
 
 namespace skep::cli {
 namespace {
@@ -38,12 +38,9 @@ struct CaOptions {
 };
 
 Result<std::string> read_pem(const std::string& path) {
-  const os::Result<std::string> text = os::read_file(path, {.bytes_max = kPemBytesMax});
-  if (!text && text.error().number == EFBIG)
-    return fail(ErrorKind::too_large, path + " is over 256 KiB");
-  if (!text) return fail(ErrorKind::invalid, text.error().message());
-  if (text->empty()) return fail(ErrorKind::invalid, path + " is empty");
-  return *text;
+  SKEP_TRY_ASSIGN(std::string text, read_text_file(path, kPemBytesMax));
+  if (text.empty()) return fail(ErrorKind::invalid, path + " is empty");
+  return text;
 }
 
 // Rejects invalid combinations of `swarm ca` options, such as --ca-cert without --rotate.

@@ -11,6 +11,7 @@
 #include <filesystem>
 #include <memory>
 
+#include "cli/client/user_files.hpp"
 #include "cli/machine/facts.hpp"
 #include "cli/machine/scripts.hpp"
 #include "core/base/text.hpp"
@@ -71,10 +72,9 @@ std::string read_release(int file) {
 Result<Archive> read_archive(const std::string& path) {
   const Descriptor file{open(path.c_str(), O_RDONLY | O_CLOEXEC)};
   if (!file) return fail_errno("can't read " + path);
-  const os::Result<std::string> expected = os::read_file(path + ".sha256");
+  const Result<std::string> expected = read_text_file(path + ".sha256");
   if (!expected)
-    return fail(ErrorKind::invalid,
-                expected.error().message() + "; copy it along with the archive");
+    return fail(ErrorKind::invalid, expected.error().message + "; copy it along with the archive");
   SKEP_TRY_ASSIGN(const std::string sha256, host::sha256_of(file.get()));
   if (!expected->starts_with(sha256))
     return fail(ErrorKind::invalid, path + " doesn't match its checksum: fetch both files again");

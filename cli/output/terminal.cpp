@@ -16,6 +16,7 @@
 #include <utility>
 #include "cli/output/new_file.hpp"
 #include "core/base/printable.hpp"
+#include "core/base/text_file.hpp"
 #include "lib/os_error.hpp"
 #include "sdk/os/platform.hpp"
 
@@ -123,7 +124,10 @@ Result<std::string> read_line(int file) {
     if (got < 0) {
       return fail_errno("cannot read a line");
     }
-    if (got == 0 || one == '\n') return line;
+    if (got == 0 || one == '\n') {
+      if (line.ends_with('\r')) line.pop_back();
+      return model::text_of_file("input", line);
+    }
     line += one;
   }
   return fail(ErrorKind::invalid, "the line that was given is too long");

@@ -98,7 +98,8 @@ Result<std::vector<std::string>> shell_words(std::string_view text) {
     }
     in_word = true;
     if (c == '\\' && quote != '\'' && i + 1 < text.size()) {
-      word += text[++i];
+      const char next = text[++i];
+      word += next == 'n' ? '\n' : next == 't' ? '\t' : next;  // as Compose does
     } else if (quote == 0 && (c == '"' || c == '\'')) {
       quote = c;
     } else if (c == quote) {

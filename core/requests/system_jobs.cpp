@@ -5,6 +5,7 @@
 #include <fmt/core.h>
 
 #include "core/base/text.hpp"
+#include "core/base/variables_file.hpp"
 #include "core/requests/requests.hpp"
 
 namespace skep::requests {
@@ -15,17 +16,15 @@ constexpr const char* kJobUser = "98";
 }  // namespace
 
 Result<std::string> provider_variables(const std::string& text) {
+  SKEP_TRY_ASSIGN(const auto keys,
+                  model::parse_variables_file("keys", text, model::Dialect::docker));
   std::string lines;
-  size_t number = 0;
-  for (const std::string& whole : model::split(text, '\n')) {
-    const std::string_view line = model::trimmed(whole);
-    ++number;
-    if (line.empty() || line.starts_with('#')) continue;
-    const std::string_view name = line.substr(0, line.find('='));
-    if (name == line || name.empty() || name[0] <= '9' || !model::is_alphanumeric(name, "_"))
-      return fail(ErrorKind::invalid,
-                  fmt::format("line {} of the provider's keys isn't NAME=VALUE", number));
-    std::string_view value = line.substr(name.size() + 1);
+  for (const auto& [line, name, given] : keys) {
+    if (!given || name[0] <= '9' || !model::is_alphanumeric(name, "_"))
+      return fail(
+          ErrorKind::invalid,
+          fmt::format("key {} isn't NAME=VALUE, with a name of letters, digits and _", line));
+    std::string_view value = std::string_view(*given).substr(0, given->find_last_not_of(" \t") + 1);
     if (value.size() > 1 && value.front() == value.back() && (value[0] == '"' || value[0] == '\''))
       value = value.substr(1, value.size() - 2);
     lines += fmt::format("{}={}\n", name, value);

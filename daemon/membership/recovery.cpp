@@ -7,6 +7,7 @@
 #include <memory>
 #include <utility>
 
+#include "core/base/text_file.hpp"
 #include "core/base/time_text.hpp"
 #include "core/raft/forced_group.hpp"
 #include "daemon/base/async/sleep.hpp"
@@ -33,6 +34,14 @@ Result<storage::Archive> read_copy(const std::string& path, const Keyring& keyri
   SKEP_TRY_ASSIGN(const auto file, storage::machine_files()->open(path));
   SKEP_TRY_ASSIGN(const std::string bytes, file->read(0, size));
   return storage::read_archive(bytes, keyring.passphrase());
+}
+
+// A snapshot may be sealed under a passphrase that begins with its file's byte order mark.
+Result<storage::Archive> open_snapshot(std::string_view file,
+                                       const std::optional<std::string>& passphrase) {
+  Result<storage::Archive> archive = storage::read_archive(file, passphrase);
+  if (archive || !passphrase || archive.error().kind != ErrorKind::denied) return archive;
+  return storage::read_archive(file, std::string(model::kByteOrderMark) + *passphrase);
 }
 
 }  // namespace
@@ -217,7 +226,7 @@ asio::awaitable<Result<model::NodeId>> Recovery::restore(manager::RestoreRequest
   std::function<Status()> work = [request, self, random, made,
                                   log_path = manager_.log_path()]() -> Status {
     SKEP_TRY_ASSIGN(const storage::Archive archive,
-                    storage::read_archive(*request.file, request.passphrase));
+                    open_snapshot(*request.file, request.passphrase));
     SKEP_TRY_ASSIGN(const auto log, storage::open_sqlite_log_store(log_path));
     SKEP_TRY_ASSIGN(*made, manager::restore_group(*log, archive, self, base::wall_now(), random));
     return {};

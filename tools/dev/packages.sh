@@ -31,7 +31,7 @@ the raft log: libsqlite3-dev
 checksums and compressed logs: zlib1g-dev
 JSON, TOML, logging, Result: nlohmann-json3-dev libtomlplusplus-dev libspdlog-dev libexpected-dev
 the command line: libcli11-dev libarchive-dev
-Compose files: libyaml-dev
+Compose files, and other text: libyaml-dev libutfcpp-dev
 the time zones of schedules: libcctz-dev tzdata
 backups of volumes: libzstd-dev libxxhash-dev
 names found by regular expressions, as Docker reads them: libre2-dev
@@ -293,6 +293,15 @@ fetch_crun() {
   tools/sysroot.sh trixie "$(dpkg --print-architecture)" "$place" crun >&2 && loader=$(echo "$root"/usr/lib/*/ld-linux-*) &&
     patchelf --set-interpreter "$loader" --force-rpath --set-rpath "${loader%/*}" "$root/usr/bin/crun" &&
     install -Dt "$place/path" "$root/usr/bin/crun" || not_fetched crun
+}
+
+# For tests/support/with_containerd2.sh. Only Debian unstable has containerd 2.
+fetch_containerd2() {
+  local place=out/containerd2
+  [[ -x $place/path/containerd ]] ||
+    { tools/sysroot.sh sid "$(dpkg --print-architecture)" $place containerd >&2 && $place/root/usr/bin/containerd --version >&2 &&
+      install -Dt $place/path $place/root/usr/bin/containerd{,-shim-runc-v2}; } ||
+    not_fetched "containerd 2"
 }
 
 # fetch_node_peer FOLDER DATE PACKAGE@VERSION...: the same for packages of npm. Their dependencies are those of DATE. None

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "cli/client/user_files.hpp"
 #include "cli/clock.hpp"
 #include "cli/commands/task_rows.hpp"
 #include "cli/features.hpp"
@@ -12,8 +13,6 @@
 #include "cli/output/listing.hpp"
 #include "cli/output/terminal.hpp"
 #include "core/base/printable.hpp"
-#include "lib/os_error.hpp"
-#include "sdk/os/files.hpp"
 
 namespace skep::address {
 namespace {
@@ -93,8 +92,7 @@ Result<int> add_address(const Daemon& daemon, const AddOptions& options, const S
                {"Command", Strings(arguments.begin() + 1, arguments.end())},
                {"Constraints", options.constraints}};
   if (options.keys_file) {
-    SKEP_TRY_ASSIGN(body["Keys"],
-                    os::read_file(*options.keys_file == "-" ? "/dev/stdin" : *options.keys_file));
+    SKEP_TRY_ASSIGN(body["Keys"], cli::read_provider_keys(*options.keys_file));
   }
   SKEP_TRY_ASSIGN(const Json before, read_address(daemon, name));
   SKEP_TRY(daemon.post(kPath, body));

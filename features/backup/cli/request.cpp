@@ -3,13 +3,12 @@
 #include "features/backup/cli/request.hpp"
 
 #include "cli/client/framed_stream.hpp"
+#include "cli/client/user_files.hpp"
 #include "cli/clock.hpp"
 #include "cli/output/terminal.hpp"
 #include "cli/values.hpp"
 #include "core/base/printable.hpp"
 #include "features/backup/json.hpp"
-#include "lib/os_error.hpp"
-#include "sdk/os/files.hpp"
 
 namespace skep::backup {
 namespace {
@@ -27,23 +26,6 @@ void show_job_line(const std::string& line, model::WallTime& printed_at) {
   if (is_progress && (line.size() == 1 || cli::now() - printed_at < kLoggedProgressPeriod)) return;
   printed_at = cli::now();
   cli::say(line.substr(is_progress), stderr);
-}
-
-Result<model::Labels> read_variables(const std::string& path) {
-  model::Labels variables;
-  SKEP_TRY_ASSIGN(const std::string text, os::read_file(path));
-  for (const std::string& line : model::split(text, '\n')) {
-    if (cli::stripped(line).starts_with('#')) continue;
-    const Result<cli::Strings> words = cli::shell_words(cli::stripped(line));
-    for (const std::string& word : words.value_or(cli::Strings(1))) {
-      if (word == "export") continue;
-      const size_t sign = word.find('=');
-      if (sign == std::string::npos)
-        return fail(ErrorKind::invalid, path + " has a line that isn't NAME=VALUE");
-      variables[word.substr(0, sign)] = word.substr(sign + 1);
-    }
-  }
-  return variables;
 }
 
 // Posts `body` to `path`, shows the lines of the job that this starts, and returns its report.
@@ -90,12 +72,12 @@ Result<Repository> RepositoryFlags::read(const cli::Strings& arguments) const {
   if (password_file == "-") {
     password = cli::read_line(STDIN_FILENO);
   } else if (password_file) {
-    password = or_error(ErrorKind::invalid, os::read_file(*password_file));
+    password = cli::read_text_file(*password_file);
   } else if (cli::is_terminal(STDIN_FILENO)) {
     password = cli::read_hidden_line(STDIN_FILENO, "Password of the repository: ");
   }
   SKEP_TRY(password);
-  // restic strips a password file too. JSON would alter bytes that aren't text.
+  // restic strips a password file too.
   password->erase(password->find_last_not_of(" \t\r\n") + 1);
   Repository repository{arguments[0], std::string(cli::stripped(*password))};
   if (repository.password.empty() || model::printable(repository.password) != repository.password)
@@ -104,11 +86,13 @@ Result<Repository> RepositoryFlags::read(const cli::Strings& arguments) const {
        {std::pair(&ssh_key, &repository.ssh_key), std::pair(&known_hosts, &repository.known_hosts),
         std::pair(&ca, &repository.ca)}) {
     if (!*file) continue;
-    SKEP_TRY_ASSIGN(*into, os::read_file(**file));
+    SKEP_TRY_ASSIGN(*into, cli::read_text_file(**file));
     if (into->empty()) return fail(ErrorKind::invalid, **file + " is empty");
+    if (!into->ends_with('\n')) *into += '\n';  // ssh refuses a key without it
   }
   if (!env_file) return repository;
-  SKEP_TRY_ASSIGN(repository.environment, read_variables(*env_file));
+  SKEP_TRY_ASSIGN(const auto keys, cli::read_variables_file(*env_file, model::Dialect::keys));
+  for (const model::Assignment& key : keys) repository.environment[key.name] = *key.value;
   return repository;
 }
 

@@ -14,6 +14,7 @@
 #include "cli/values.hpp"
 #include "core/base/printable.hpp"
 #include "core/base/text.hpp"
+#include "core/base/text_file.hpp"
 #include "features/backup/job/job.hpp"
 #include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
@@ -46,6 +47,20 @@ bool says_no_repository(const std::string& errors) {
   });
 }
 
+// The store's reason for withholding a file that it has, such as a cap on downloads; else empty. `restic check`
+// calls that an error of the repository too.
+std::string why_download_failed(const std::string& errors) {
+  for (const std::string& line : model::split(errors, '\n')) {
+    const auto has = [&](const char* text) { return line.find(text) != std::string::npos; };
+    constexpr const char* kDamage[] = {"does not exist",    "no such file", "EOF",
+                                       "too short",         "invalid data", "range",
+                                       "input/output error"};
+    if (line.starts_with("Load(<") && std::ranges::none_of(kDamage, has))
+      return model::printable(ellipsis(line.substr(line.find(": ") + 2), kResticReasonMax));
+  }
+  return "";
+}
+
 // Makes one sentence of restic's standard error.
 Error restic_failure(const std::string& errors) {
   const auto has = [&](const char* text) { return errors.find(text) != std::string::npos; };
@@ -67,7 +82,12 @@ Error restic_failure(const std::string& errors) {
     return {ErrorKind::not_found,
             "the manager finds no repository at that location; check that its disk is mounted, and "
             "what `skep backup inspect` shows"};
-  if (has("repository contains errors")) return {ErrorKind::invalid, "the repository is damaged"};
+  if (has("repository contains errors")) {
+    const std::string why = why_download_failed(errors);
+    if (why.empty()) return {ErrorKind::invalid, "the repository is damaged"};
+    return {ErrorKind::unavailable,
+            "the check couldn't download all files, so repeat it later: " + why};
+  }
   // The first line mostly has the cause, such as a message of ssh.
   std::string reason;
   for (std::string line : model::split(errors, '\n')) {
@@ -140,10 +160,10 @@ Result<Restic> Restic::open(const Repository& repository, const std::string& fol
                             std::chrono::minutes lock_wait) {
   Restic restic;
   restic.lock_wait_ = lock_wait;
+  restic.password_ = repository.password;
   const char* path = std::getenv("PATH");
   restic.environment_ = {"PATH=" + folder + ":" + (path ? path : "/usr/bin:/bin"),
                          "RESTIC_REPOSITORY=" + repository.location,
-                         "RESTIC_PASSWORD=" + repository.password,
                          "RESTIC_CACHE_DIR=" + folder + "-cache"};
   for (const auto& [name, value] : repository.environment) {
     if (!name.starts_with("AWS_") && !name.ends_with("_PROXY"))
@@ -172,6 +192,8 @@ Result<Restic::Process> Restic::start(const Words& words, int input, int output)
   for (const Words* more : {&options_, &words})
     command.arguments.insert(command.arguments.end(), more->begin(), more->end());
   command.environment = environment_;
+  command.environment->push_back(
+      "RESTIC_PASSWORD=" + std::string(*has_mark_ ? model::kByteOrderMark : "") + password_);
   // For ssh's errors. restic would relay them, but sometimes exits before it has.
   command.more_files = {errors.get()};
   SKEP_TRY_ASSIGN(os::Child child, os::spawn(command));
@@ -179,6 +201,14 @@ Result<Restic::Process> Restic::start(const Words& words, int input, int output)
 }
 
 Status Restic::reach() const {
+  const Status reached = try_password();
+  if (reached || reached.error().kind != ErrorKind::denied || has_mark_->exchange(true))
+    return reached;
+  *has_mark_ = try_password().has_value();
+  return *has_mark_ ? Status() : reached;
+}
+
+Status Restic::try_password() const {
   SKEP_TRY_ASSIGN(Process process,
                   start({"--no-lock", "cat", "config"}, os::kNullDevice, os::kNullDevice));
   for (std::chrono::seconds waited{0}; waited < kReachTimeMax; ++waited) {

@@ -7,8 +7,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <atomic>
 #include <chrono>
 #include <functional>
+#include <memory>
 #include <string>
 #include <vector>
 
@@ -30,6 +32,7 @@ class Restic {
   // Checks within a minute that the repository answers and that the password opens it. Changes
   // nothing. Errors: denied for a wrong password; not_found only if the store has said that there is
   // no repository; deadline; unavailable.
+  // A repository's password may begin with its file's byte order mark; later calls then use that.
   Status reach() const;
   // Whether `restic init` itself refuses a location with keys or snapshots, as it does since 0.17.
   Result<bool> init_looks_for_remains() const;
@@ -52,6 +55,7 @@ class Restic {
 
  private:
   struct Process;
+  Status try_password() const;
   Result<Process> start(const Words& words, int input, int output) const;
   Result<std::string> attempt(const Words& words,
                               const std::function<Status(const Write&)>& produce,
@@ -59,6 +63,8 @@ class Restic {
 
   Words options_;
   Words environment_;
+  std::string password_;
+  std::shared_ptr<std::atomic<bool>> has_mark_ = std::make_shared<std::atomic<bool>>(false);
   std::chrono::minutes lock_wait_{0};
 };
 

@@ -9,6 +9,7 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
+#include "cli/client/user_files.hpp"
 #include "cli/clock.hpp"
 #include "cli/commands/commands.hpp"
 #include "cli/features.hpp"
@@ -17,8 +18,6 @@
 #include "cli/output/terminal.hpp"
 #include "core/base/text.hpp"
 #include "features/https/rules/label.hpp"
-#include "lib/os_error.hpp"
-#include "sdk/os/files.hpp"
 
 namespace skep::https {
 namespace {
@@ -57,7 +56,10 @@ Result<Json> named_settings(SetupOptions options) {
                                   {"DNSKeys", options.dns_keys},
                                   {"EABKey", options.eab_key}}) {
     if (!file) continue;
-    SKEP_TRY_ASSIGN(const std::string text, file->empty() ? std::string() : os::read_file(*file));
+    SKEP_TRY_ASSIGN(const std::string text, file->empty() ? std::string()
+                                            : key == std::string_view("DNSKeys")
+                                                ? cli::read_provider_keys(*file)
+                                                : cli::read_text_file(*file));
     body[key] = std::string(model::trimmed(text));
   }
   // A CDN publishes its ranges one to a line.
@@ -204,7 +206,7 @@ void add_https_commands(Command root, const Daemon& daemon) {
       .run([&](const Strings& files) -> Result<int> {
         std::string pem;
         for (const std::string& file : files) {
-          SKEP_TRY_ASSIGN(const std::string text, os::read_file(file));
+          SKEP_TRY_ASSIGN(const std::string text, cli::read_text_file(file));
           pem += text + "\n";
         }
         SKEP_TRY(daemon.upload(kCertificatesPath, pem));

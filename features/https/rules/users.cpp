@@ -7,6 +7,7 @@
 #include <algorithm>
 
 #include "core/base/text.hpp"
+#include "core/base/text_file.hpp"
 
 namespace skep::https {
 namespace {
@@ -20,6 +21,9 @@ Result<User> parse_user(std::string_view line) {
   User user{std::string(line.substr(0, colon)),
             std::string(line.substr(std::min(colon + 1, line.size())))};
   const std::string& hash = user.hash;
+  if (hash.starts_with("$$"))
+    return fail(ErrorKind::invalid,
+                "has $$ for each $, as a label needs it; in this file, write $");
   if (hash.size() != kBcryptBytes || !model::is_among(hash.substr(0, 4), "$2a$ $2b$ $2y$") ||
       hash[6] != '$' || !model::is_alphanumeric(hash.substr(7), "./"))
     return fail(ErrorKind::invalid,
@@ -41,7 +45,8 @@ Result<std::vector<User>> parse_users_file(std::string_view text) {
   if (text.size() > kUsersFileBytesMax) return fail(ErrorKind::invalid, "it is over 128 KiB");
   std::vector<User> users;
   size_t number = 0;
-  for (const std::string& whole : model::split(text, '\n')) {
+  SKEP_TRY_ASSIGN(const std::string lines, model::text_of_file("its data", text));
+  for (const std::string& whole : model::split(lines, '\n')) {
     const std::string_view line = model::trimmed(whole);
     ++number;
     if (line.empty() || line.starts_with('#')) continue;

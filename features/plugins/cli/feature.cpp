@@ -10,6 +10,7 @@
 #include <nlohmann/json.hpp>
 #include <thread>
 
+#include "cli/client/user_files.hpp"
 #include "cli/clock.hpp"
 #include "cli/commands/image_files.hpp"
 #include "cli/commands/stored_images.hpp"
@@ -86,8 +87,8 @@ Result<Json> body_of(const Options& options, const Strings& settings = {}) {
   Json body = {{"Skip", options.skip}, {"Force", options.force}};
   if (options.monitor_ns) body["Monitor"] = *options.monitor_ns;
   if (options.config) {
-    const std::string path = *options.config == "-" ? "/dev/stdin" : *options.config;
-    SKEP_TRY_ASSIGN(const std::string text, or_error(ErrorKind::invalid, os::read_file(path)));
+    const std::string& path = *options.config;
+    SKEP_TRY_ASSIGN(const std::string text, cli::read_text_file(path));
     body["Settings"] = parse_json<Json>(text);
     if (!body["Settings"].is_object())
       return fail(ErrorKind::invalid, path + " must hold one JSON object");

@@ -2,13 +2,14 @@
 
 SPDX-License-Identifier: Apache-2.0
 """
+import os
 import shutil
 import subprocess
 
 import pytest
 
 from backups import PASSWORD, Repository, back_up, labelled_volume, sftp_repository
-from harness import needs, node1
+from harness import needs, node1, run
 from s3 import KEYS, S3
 from sshd import SSHD
 
@@ -49,6 +50,41 @@ def test_a_bucket_that_lacks_only_its_config_opens_again_once_that_is_back(tmp_p
         # restic tries the keys in the order of the list, so it meets any new one first.
         store.objects.update({"config": config, key: store.objects.pop(key)})
         assert OPENED in init(*place)
+
+
+def test_files_from_notepad_make_a_repository_that_the_typed_password_opens(tmp_path):
+    (tmp_path / "keys").write_text("\ufeff" + KEYS.replace("\n", " # from the console\r\n"))
+    (tmp_path / "password").write_text(f"\ufeff{PASSWORD}\r\n")
+    with S3(node1) as store:
+        place = (store.url, "--env-file", tmp_path / "keys")
+        node1.skep("backup init --password-file", tmp_path / "password", *place)
+        assert OPENED in init(*place)
+    node1.skep("backup init --password-file", tmp_path / "password", tmp_path / "folder")
+    run(*Repository(tmp_path / "folder").restic, "cat", "config")
+
+
+def test_a_repository_whose_password_has_a_byte_order_mark_opens_without_it(tmp_path):
+    run("env", f"RESTIC_PASSWORD=\ufeff{PASSWORD}", "restic", "--no-cache", "-r", tmp_path, "init")
+    assert OPENED in init(tmp_path)
+    assert back_up() in node1.skep("backup ls")
+    node1.skep("backup init --password-file -", tmp_path, input="wrong\n", fails="password doesn't open")
+
+
+@pytest.mark.endurance
+def test_a_cap_on_downloads_is_no_damage(tmp_path):
+    (tmp_path / "keys").write_text(KEYS)
+    (labelled_volume("large", node1) / "file").write_bytes(os.urandom(1 << 20))
+    with S3(node1) as store:
+        init(store.url, "--env-file", tmp_path / "keys")
+        back_up()
+        largest = max(store.objects, key=lambda key: len(store.objects[key]))
+        store.capped.add(largest)
+        node1.skep("backup check --read-data", fails="couldn't download all files.*download cap exceeded", timeout_s=300)
+        store.capped.clear()
+        back_up()
+        store.objects[largest] = store.objects[largest][::-1]
+        node1.skep("backup check --read-data", fails="damaged", timeout_s=300)
+    node1.skep("volume rm large")
 
 
 def test_a_folder_that_lacks_only_its_config_stays_as_it_is(tmp_path):

@@ -72,7 +72,7 @@ def test_the_last_manager_forces_a_new_cluster_and_everything_keeps_running(new_
 def test_a_snapshot_is_restored_on_an_empty_machine(new_cluster, tmp_path, monkeypatch):
     new_cluster(3)[1].promote(node2)
     monkeypatch.chdir(tmp_path)
-    Path("phrase").write_text("correct horse battery staple\n")
+    Path("phrase").write_text("\ufeffcorrect horse battery staple\r\n")
     node1.skep(f"service create -d --name web --replicas 6 --label kept=yes {HTTPD}")
     converged("web")
     identity = node1.get("/swarm")["ID"], tokens(node1)
@@ -84,6 +84,8 @@ def test_a_snapshot_is_restored_on_an_empty_machine(new_cluster, tmp_path, monke
     node1.skep("snapshot save --plain plain")
     assert sorted(os.listdir()) == ["phrase", "plain", "sealed"] and run("stat", "-c%a", "sealed") == "600"
     sealed = Path("sealed").read_bytes()
+    request = ("-fsS", "--unix-socket", node1.folder / "skep.sock", "http://skep/skep/v1/snapshot/save")
+    run("curl", *request, "-d", '{"passphrase": "\\ufeffcorrect horse battery staple"}', "-o", "marked")
     assert b"PRIVATE KEY" not in sealed and b"key none" in Path("plain").read_bytes()[:40]
     node1.skep(f"service create -d --name later --replicas 2 {HTTPD}")
     converged("later")
@@ -104,7 +106,7 @@ def test_a_snapshot_is_restored_on_an_empty_machine(new_cluster, tmp_path, monke
     assert node1.swarm()["LocalNodeState"] == "inactive" and not list(node1.folder.glob("data/raft*"))
 
     # The worker returns without joining, and keeps the tasks of the snapshot. Later changes are lost.
-    assert "is its only manager" in node1.skep(f"{restore} phrase sealed", stderr=STDOUT)
+    assert "is its only manager" in node1.skep(f"{restore} - marked", input="correct horse battery staple\n", stderr=STDOUT)
     assert (node1.get("/swarm")["ID"], tokens(node1)) == identity
     assert [(one["Spec"]["Name"], one["Spec"]["Labels"]) for one in node1.get("/services")] == [("web", {"kept": "yes"})]
     eventually(lambda: (node1.state_of(node3), node1.count_running()), ("ready", 6))

@@ -11,7 +11,7 @@ from traffic import inside
 # With keys, restic looks for none elsewhere.
 KEYS = "AWS_ACCESS_KEY_ID=tester\nAWS_SECRET_ACCESS_KEY=only-for-this-test\n"
 MESSAGES = {"AccessDenied": "Access Denied.", "NoSuchBucket": "The specified bucket does not exist",
-            "NoSuchKey": "The specified key does not exist."}
+            "NoSuchKey": "The specified key does not exist.", "CapExceeded": "Cannot download file, download cap exceeded."}
 
 
 def without_signatures(body):
@@ -61,6 +61,11 @@ class Request(http.server.BaseHTTPRequestHandler):
             self.answer(200, f"<ListBucketResult>{''.join(rows)}</ListBucketResult>".encode())
         elif self.server.refuses_reads:
             self.refuse(403, "AccessDenied")
+        elif self.key() in self.server.capped:
+            self.refuse(403, "CapExceeded")
+        elif self.key() in objects and "Range" in self.headers:
+            first, _, last = self.headers["Range"].removeprefix("bytes=").partition("-")
+            self.answer(206, objects[self.key()][int(first):int(last) + 1 if last else None])
         elif self.key() in objects:
             self.answer(200, objects[self.key()])
         else:
@@ -78,12 +83,16 @@ class Request(http.server.BaseHTTPRequestHandler):
 
 
 class S3(http.server.ThreadingHTTPServer):
-    """Within `with`: serves on the node's loopback. `objects` is {key: bytes}, or None while there is no bucket."""
+    """Within `with`: serves on the node's loopback. `objects` is {key: bytes}, or None while there is no bucket.
+
+    The keys in `capped` are over a cap on downloads.
+    """
 
     def __init__(self, node):
         with inside(f"/proc/{node.pid()}/ns/net"):
             super().__init__(("127.0.0.1", 0), Request)
         self.url, self.objects, self.refuses_reads = f"s3:http://127.0.0.1:{self.server_port}/bucket", None, False
+        self.capped = set()
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
     def __exit__(self, *_):
