@@ -11,4 +11,4 @@ mirror_of() { apt-get "${options[@]}" indextargets --format '$(REPO_URI)' 'Creat
 main=$(mirror_of Debian) security=$(mirror_of Debian-Security)
 [[ $main ]] || { echo "Debian's $codename is needed, but apt knows no mirror of Debian on this machine." >&2; exit 1; }
 echo "deb $main $codename main"
-[[ -z $security ]] || echo "deb $security $codename-security main"
+[[ -z $security || $codename == sid ]] || echo "deb $security $codename-security main"

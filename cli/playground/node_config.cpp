@@ -15,6 +15,11 @@ std::string quoted(const fs::path& path) {
   return "\"" + path.string() + "\"";
 }
 
+// Two folders, as on a real machine: containerd 2 treats a list differently from one.
+std::string certs_folders(const Node& node) {
+  return quoted(fs::path(node.certs_dir().string() + ":" + (node.dir / "docker-certs.d").string()));
+}
+
 // Disables containerd's unused snapshotters (probing them takes most of its startup time), tracing,
 // and `opt`, which would create /opt/containerd on the host.
 std::string containerd_toml(const Node& node) {
@@ -34,7 +39,7 @@ disabled_plugins = [
   conf_dir = "{0}/cni"
 )";
   return fmt::format(kText, node.dir.string(), quoted(node.containerd_socket()),
-                     quoted(node.certs_dir()));
+                     certs_folders(node));
 }
 
 std::string hosts_toml(const Layout& layout) {
@@ -64,6 +69,7 @@ level = "info"
 path = {}
 [plugins.runtime-containerd.config]
 address = {}
+registry_config_path = {}
 [plugins.net-bridge]
 path = {}
 [plugins.net-bridge.config]
@@ -83,9 +89,9 @@ path = {}
   const auto plugin = [&](const char* name) { return quoted(plugin_file(layout, name)); };
   return fmt::format(kText, quoted(node.dir / "data"), quoted(node.run_dir()), node.name,
                      quoted(node.api_socket()), plugin("runtime-containerd"),
-                     quoted(node.containerd_socket()), plugin("net-bridge"), plugin("net-vxlan"),
-                     plugin("net-cni"), quoted(node.dir / "net-cni"), plugin("volume-btrfs"),
-                     plugin("volume-local"));
+                     quoted(node.containerd_socket()), certs_folders(node), plugin("net-bridge"),
+                     plugin("net-vxlan"), plugin("net-cni"), quoted(node.dir / "net-cni"),
+                     plugin("volume-btrfs"), plugin("volume-local"));
 }
 
 std::string rbd_toml(const Layout& layout) {

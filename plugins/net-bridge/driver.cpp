@@ -28,7 +28,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <linux/if_link.h>
 
+#include <algorithm>
 #include <filesystem>
+#include <fstream>
 #include <memory>
 #include <set>
 
@@ -64,8 +66,8 @@ constexpr const char* kConfigSchema = R"({
                "description": "IPv4 subnet of the network for which none is asked"},
     "bridge": {"type": "string", "default": "skep0", "maxLength": 15,
                "description": "name of that network's bridge"},
-    "mtu": {"type": "integer", "default": 1500, "minimum": 576, "maximum": 65535,
-            "description": "bytes, of bridge and containers"},
+    "mtu": {"type": "integer", "minimum": 576, "maximum": 65535,
+            "description": "bytes, of bridge and containers; by default the uplink's, up to 1500"},
     "metadata": {"type": "string", "default": "169.254.169.254 169.254.42.42 100.100.100.200",
                  "description": "IPv4 addresses of clouds' metadata services, with spaces between them"}
   }
@@ -126,6 +128,21 @@ void check_interface_name(const std::string& name, const char* field) {
     throw Failure(SKEP_E_INVALID, std::string(field) + ": \"" + name +
                                       "\" is not a valid interface name (1 to 15 bytes)");
   }
+}
+
+// The smallest MTU of an interface with a default route, up to Ethernet's. With a larger one, containers'
+// downloads hang wherever a router's "packet too big" gets lost.
+uint32_t uplink_mtu(Netlink& netlink) {
+  uint32_t mtu = 1500;
+  std::ifstream routes("/proc/thread-self/net/route");
+  for (std::string row; std::getline(routes, row);) {
+    char name[16];
+    uint32_t mask = 0;
+    if (std::sscanf(row.c_str(), "%15s %*x %*x %*x %*d %*d %*d %x", name, &mask) != 2 || mask != 0)
+      continue;
+    if (const auto link = netlink.link(name)) mtu = std::clamp(link->mtu, kMtuMin, mtu);
+  }
+  return mtu;
 }
 
 uint32_t checked_mtu(int64_t mtu) {
@@ -234,6 +251,7 @@ class BridgeDriver : public sdk::Driver {
     Netlink netlink;
     Firewall firewall;
     HostFirewalls host_firewalls;
+    const uint32_t mtu = config.mtu != 0 ? config.mtu : uplink_mtu(netlink);
   };
 
   Node& node();
@@ -276,7 +294,7 @@ json BridgeDriver::configure(const json& request) {
   config.subnet = checked_subnet(Fields(settings).text("subnet", "172.30.0.0/16"));
   config.bridge = Fields(settings).text("bridge", "skep0");
   check_interface_name(config.bridge, "bridge");
-  config.mtu = checked_mtu(settings.value("mtu", int64_t{1500}));
+  if (settings.contains("mtu")) config.mtu = checked_mtu(settings["mtu"].get<int64_t>());
   config.metadata = checked_metadata(Fields(settings).text("metadata", kMetadataDefault));
   config.plugin = std::filesystem::path(in.text("data_dir", "")).filename();
   config.run_dir = in.text("run_dir", "");
@@ -318,7 +336,7 @@ NetworkEntry BridgeDriver::network_entry(const Fields& in) {
                                       " is not a host address of subnet " + to_text(entry.subnet));
   }
   const int64_t mtu = in.integer("mtu", 0);
-  entry.mtu = mtu == 0 ? config.mtu : checked_mtu(mtu);
+  entry.mtu = mtu == 0 ? node().mtu : checked_mtu(mtu);
   return entry;
 }
 

@@ -41,12 +41,12 @@ foreach(name
   list(APPEND proto_names ${proto})
   list(APPEND proto_generated ${proto_out}/${containerd_api}/${name}.pb.cc)
 endforeach()
-list(APPEND proto_generated ${proto_out}/cri.pb.cc ${proto_out}/shim.pb.cc)
+list(APPEND proto_generated ${proto_out}/cri.pb.cc ${proto_out}/shim.pb.cc ${proto_out}/transfer.pb.cc)
 string(REPLACE .pb.cc .pb.h proto_headers "${proto_generated}")
 add_custom_command(OUTPUT ${proto_generated} ${proto_headers}
   COMMAND ${SKEP_PROTOC} -I${proto_out} -I${CMAKE_CURRENT_SOURCE_DIR}/proto --cpp_out=${proto_out}
-    ${proto_names} cri.proto shim.proto
-  DEPENDS ${proto_sources} proto/cri.proto proto/shim.proto VERBATIM)
+    ${proto_names} cri.proto shim.proto transfer.proto
+  DEPENDS ${proto_sources} proto/cri.proto proto/shim.proto proto/transfer.proto VERBATIM)
 
 add_library(skep_containerd_messages STATIC ${proto_generated} ${proto_headers})
 target_include_directories(skep_containerd_messages SYSTEM PUBLIC ${proto_out})
@@ -80,7 +80,7 @@ skep_add_plugin(runtime-containerd
   images.cpp leases.cpp monitor.cpp oci_runtime.cpp oci_spec.cpp pending.cpp populate.cpp
   populate_record.cpp record.cpp registries.cpp registry_client.cpp
   registry_hosts.cpp rpc.cpp seccomp.cpp seccomp_default.cpp orphans.cpp sweep.cpp text.cpp user.cpp
-  blobs.cpp image_archive.cpp image_documents.cpp transfers.cpp)
+  blobs.cpp image_archive.cpp image_documents.cpp transfer_pull.cpp transfers.cpp)
 skep_warnings(runtime-containerd)
 target_include_directories(runtime-containerd PRIVATE ${CMAKE_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/..)
 target_link_libraries(runtime-containerd PRIVATE skep_containerd_messages ${SKEP_GRPC}

@@ -46,7 +46,7 @@ struct Session {
         store(rpc),
         containers(rpc, config, leases, store, monitor),
         execs(rpc, containers),
-        images(rpc, leases, store),
+        images(rpc, config, leases, store),
         registries(rpc, config, store),
         transfers(rpc, config, leases, store),
         sweep([this](bool may_wait) { containers.clean_up(may_wait); },

@@ -271,6 +271,8 @@ std::vector<ArchivedImage> ArchiveReader::of_index(const json& entries) const {
   for (const json& entry : entries) {
     if (entry.value("platform", json::object()).value("os", "") == "unknown") continue;
     const json notes = entry.value("annotations", json::object());
+    // Docker 29 appends an image's attestations and signatures, which have no platform.
+    if (notes.contains("io.containerd.manifest.subject")) continue;
     // OCI's name annotation often holds only a tag. Use it only if it is a whole image name.
     const std::string ref = notes.value(kRefAnnotation, "");
     const bool is_whole = ref.find_first_of(":/") != std::string::npos;

@@ -1,5 +1,5 @@
-// Pulls, lists and removes images. Finishing a pull reads the new image's config, which blocks. A
-// separate thread does that, since neither the plugin host's threads nor the gRPC callback thread
+// Pulls, lists and removes images. Each pull has a
+// thread, since neither the plugin host's threads nor the gRPC callback thread
 // may wait for a pull. containerd reports a registry's errors only as text, so fail_pull() matches
 // patterns to distinguish wrong credentials, a missing image and an unreachable registry.
 //
@@ -18,6 +18,7 @@
 #include "runtime-containerd/image_documents.hpp"
 #include "runtime-containerd/record.hpp"
 #include "runtime-containerd/text.hpp"
+#include "runtime-containerd/transfer_pull.hpp"
 
 namespace skep::containerd {
 
@@ -75,8 +76,16 @@ void fail_pull(PendingCall& held, const std::string& reference, const RpcStatus&
 
 struct Images::Progress {
   PendingCallPtr held;
-  bool over = false;                    // callback thread only
-  std::map<std::string, int64_t> open;  // layer -> its size; callback thread only
+  std::mutex mutex;  // guards the next two
+  bool over = false;
+  std::map<std::string, int64_t> open;  // layer -> its size
+
+  void finish() {
+    const std::lock_guard lock(mutex);
+    over = true;
+    for (const auto& [layer, total] : std::exchange(open, {}))
+      report(layer, "Download complete", total, total);
+  }
 
   void report(const std::string& layer, const char* status, int64_t current, int64_t total) const {
     held->emit({{"layer", layer}, {"status", status}, {"current", current}, {"total", total}});
@@ -87,6 +96,8 @@ void Images::poll(std::shared_ptr<Progress> progress) {
   rpc_.async<content::ListStatusesResponse>(
       "Content/ListStatuses", content::ListStatusesRequest(), {},
       [this, progress](RpcStatus status, content::ListStatusesResponse& reply) {
+        const std::lock_guard lock(progress->mutex);
+        if (progress->over) return;
         std::map<std::string, int64_t> open;
         for (const content::Status& write : reply.statuses()) {
           const std::string& ref = write.ref();
@@ -96,22 +107,20 @@ void Images::poll(std::shared_ptr<Progress> progress) {
         }
         if (!status.ok()) open = progress->open;
         for (const auto& [layer, total] : progress->open) {
-          if (open.contains(layer) && !progress->over) continue;
+          if (open.contains(layer)) continue;
           progress->report(layer, "Download complete", total, total);
         }
         progress->open = std::move(open);
-        if (progress->over || progress->held->finished()) return;
-        rpc_.after(kPollIntervalMs, [this, progress] {
-          if (!progress->over && !progress->held->finished()) poll(progress);
-        });
+        if (!progress->held->finished())
+          rpc_.after(kPollIntervalMs, [this, progress] { poll(progress); });
       });
 }
 
-void Images::pull(PendingCallPtr held) {
-  const std::string reference = normalise_reference(text_of(held->request(), "image"));
+RpcStatus Images::pull_by_cri(PendingCall& held, const std::string& reference,
+                              const CallOptions& options) {
   cri::PullImageRequest request;
   request.mutable_image()->set_image(reference);
-  const json auth = held->request().value("auth", json::object());
+  const json auth = held.request().value("auth", json::object());
   if (auth.is_object() && !auth.empty()) {
     // `docker login` stores a user name along with an identity token, but containerd's CRI plugin
     // ignores the token if it gets a user name. So omit the name if there is a token.
@@ -120,36 +129,43 @@ void Images::pull(PendingCallPtr held) {
     request.mutable_auth()->set_username(token.empty() ? auth.value("username", "") : "");
     request.mutable_auth()->set_password(auth.value("password", std::string()));
   }
-  leases_.take_for_pull([this, held, reference, request](RpcStatus status, std::string lease) {
+  const auto outcome = std::make_shared<std::promise<RpcStatus>>();
+  const CallHandlePtr handle = rpc_.async<cri::PullImageResponse>(
+      "/runtime.v1.ImageService/PullImage", request, options,
+      [outcome](RpcStatus status, auto&) { outcome->set_value(std::move(status)); });
+  held.on_abandon([handle] { handle->cancel(); });
+  return outcome->get_future().get();
+}
+
+void Images::pull(PendingCallPtr held) {
+  const std::string reference = normalise_reference(text_of(held->request(), "image"));
+  leases_.take_for_pull([this, held, reference](RpcStatus status, std::string lease) {
     if (!status.ok()) return held->fail(status);
-    pull_under(lease, held, reference, request);
+    const auto progress = std::make_shared<Progress>();
+    progress->held = held;
+    threads_.run(held, [this, held, reference, lease, progress] {
+      return pull_under(lease, reference, progress);
+    });
+    poll(progress);
   });
 }
 
-void Images::pull_under(const std::string& lease, PendingCallPtr held, const std::string& reference,
-                        const cri::PullImageRequest& request) {
-  CallOptions options;
-  options.timeout_ms = static_cast<int>(
-      std::min<int64_t>(held->remaining_ms().value_or(kPullTimeoutMs), kPullTimeoutMs));
-  options.lease = lease;
-  auto progress = std::make_shared<Progress>();
-  progress->held = held;
-  const CallHandlePtr handle = rpc_.async<cri::PullImageResponse>(
-      "/runtime.v1.ImageService/PullImage", request, options,
-      [this, held, progress, reference, lease](RpcStatus status, cri::PullImageResponse&) {
-        leases_.end(lease);  // the image's record now protects the content
-        progress->over = true;
-        for (const auto& [layer, total] : progress->open) {
-          progress->report(layer, "Download complete", total, total);
-        }
-        progress->open.clear();
-        if (!status.ok()) return fail_pull(*held, reference, status);
-        threads_.run(held, [this, reference] { return describe(find(reference)); });
-      });
-  held->on_abandon([handle] { handle->cancel(); });
-  rpc_.after(0, [this, progress] {
-    if (!progress->over) poll(progress);
+json Images::pull_under(const std::string& lease, const std::string& reference,
+                        std::shared_ptr<Progress> progress) {
+  PendingCall& held = *progress->held;
+  const CallOptions options{static_cast<int>(std::min<int64_t>(
+                                held.remaining_ms().value_or(kPullTimeoutMs), kPullTimeoutMs)),
+                            lease};
+  RpcStatus status;
+  held.fail_if_throws([&] {
+    const std::string folder = folder_for_transfer(rpc_, config_, registry_of(reference));
+    status = folder.empty() ? pull_by_cri(held, reference, options)
+                            : pull_by_transfer(rpc_, config_, held, reference, folder, options);
   });
+  leases_.end(lease);  // the image's record now protects the content
+  progress->finish();
+  if (!status.ok()) fail_pull(held, reference, status);
+  return held.finished() ? json() : describe(find(reference));
 }
 
 std::vector<Images::Known> Images::all() {

@@ -1,7 +1,7 @@
 // The node's images: skep.runtime.images/1. containerd's CRI plugin does the pulling: it resolves
 // mirrors, checks digests and unpacks. It replies only once, so progress comes from watching the
 // content store's active writes. CRI stores an image under three names (tag, digest, id); this
-// class presents them as one image.
+// class presents them as one image. For one exception to CRI, see transfer_pull.hpp.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -14,17 +14,14 @@
 #include "runtime-containerd/pending.hpp"
 #include "runtime-containerd/rpc.hpp"
 
-namespace runtime::v1 {
-class PullImageRequest;
-}
-
 namespace skep::containerd {
 
 // Manages the node's images. Each method implements the runtime.h operation of the same name.
 // Methods that block must run on the plugin host's threads.
 class Images {
  public:
-  Images(Rpc& rpc, Leases& leases, ImageStore& store) : rpc_(rpc), leases_(leases), store_(store) {}
+  Images(Rpc& rpc, const Config& config, Leases& leases, ImageStore& store)
+      : rpc_(rpc), config_(config), leases_(leases), store_(store) {}
 
   void pull(PendingCallPtr held);
   sdk::json inspect(const sdk::json& request);
@@ -49,16 +46,19 @@ class Images {
   Known find(const std::string& reference);
   static sdk::json describe(const Known& known);
   void poll(std::shared_ptr<Progress> progress);
-  void pull_under(const std::string& lease, PendingCallPtr held, const std::string& reference,
-                  const ::runtime::v1::PullImageRequest& request);
+  sdk::json pull_under(const std::string& lease, const std::string& reference,
+                       std::shared_ptr<Progress> progress);
+  RpcStatus pull_by_cri(PendingCall& held, const std::string& reference,
+                        const CallOptions& options);
 
-  static constexpr size_t kThreadsMax = 1024;  // each lives for a few calls to containerd
+  static constexpr size_t kThreadsMax = 1024;  // one for each pull
 
   Rpc& rpc_;
+  const Config& config_;
   Leases& leases_;
   ImageStore& store_;
   // Declared last, because its threads use the members above.
-  CallThreads threads_{kThreadsMax, "too many pulls are ending at once"};
+  CallThreads threads_{kThreadsMax, "too many pulls are under way"};
 };
 
 }  // namespace skep::containerd

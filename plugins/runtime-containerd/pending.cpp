@@ -83,8 +83,11 @@ bool PendingCall::check() {
 }
 
 void PendingCall::on_abandon(std::function<void()> action) {
-  const std::lock_guard lock(mutex_);
-  abandon_ = std::move(action);
+  std::unique_lock lock(mutex_);
+  abandon_ = action;
+  if (call_) return;
+  lock.unlock();
+  action();
 }
 
 PendingCallPtr PendingCalls::add(sdk::Call call) {

@@ -37,7 +37,7 @@ class PendingCall {
   // operation is over, whether this call has failed it or it had completed earlier.
   bool check();
   // Registers `action` to run once if check() finds the operation cancelled or past its deadline. A
-  // typical action cancels the operation's call to containerd.
+  // typical action cancels the operation's call to containerd. It runs at once if the operation is over.
   void on_abandon(std::function<void()> action);
 
  private:

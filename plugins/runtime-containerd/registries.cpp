@@ -20,7 +20,6 @@ constexpr int64_t kRequestMs = 15'000;       // when the call has no deadline
 constexpr int64_t kPushMs = 24 * 3'600'000;  // a stalled push ends much earlier
 constexpr int64_t kReplySpareMs = 200;       // so that our error arrives before the call's deadline
 constexpr int kStatusTimeoutMs = 2'000;
-constexpr const char* kContainerd2Folders = "/etc/containerd/certs.d:/etc/docker/certs.d";
 
 // Calls `ask` for each of `hosts` until one succeeds. If all fail, throws with each host's error.
 json ask_in_order(const std::vector<RegistryHost>& hosts, const PendingCall& held,

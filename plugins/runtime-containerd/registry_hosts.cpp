@@ -119,6 +119,10 @@ bool is_loopback(const std::string& registry) {
 
 }  // namespace
 
+std::string root_with_registry(const std::string& folders, const std::string& registry) {
+  return folder_of_registry(folders, registry).parent_path();
+}
+
 std::vector<RegistryHost> registry_hosts(const std::string& folders, const std::string& registry) {
   std::vector<RegistryHost> hosts(1);
   fs::path place = folders;

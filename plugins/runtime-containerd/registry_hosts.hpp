@@ -12,6 +12,12 @@
 
 namespace skep::containerd {
 
+// containerd 2's default `config_path`. It doesn't report that setting.
+inline constexpr char kContainerd2Folders[] = "/etc/containerd/certs.d:/etc/docker/certs.d";
+
+// The first of `folders` (see below) that has settings for `registry`; empty if none has.
+std::string root_with_registry(const std::string& folders, const std::string& registry);
+
 // The address and connection settings of one registry server or mirror.
 struct RegistryHost {
   std::string url;         // of the API's root: "https://mirror.example/v2"

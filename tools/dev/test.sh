@@ -74,6 +74,7 @@ usual_tests() {
     install_missing 'firewalld on a node: dbus-daemon python3-dbus python3-gi'
     fetch_firewalls ufw firewalld python3-firewall python3-nftables
     fetch_crun
+    fetch_containerd2
     fetch_builders
     fetch_prometheus
     fetch_peer oauth2-proxy oauth2-proxy=7

@@ -165,12 +165,14 @@ def test_a_service_pulls_with_its_login():
 def test_the_target_of_a_redirect_gets_no_login():
     """Regression: it named its own token server."""
     shutil.copy(WORK / "ca.crt", CERTS / OPEN)
-    with open(CERTS / OPEN / "hosts.toml", "a") as hosts:
-        hosts.write("ca = 'ca.crt'\n")
+    hosts = CERTS / OPEN / "hosts.toml"
+    plain = hosts.read_text()
+    hosts.write_text(plain + "ca = 'ca.crt'\n")
     (WORK / "requests").write_text("")
     login = "X-Registry-Auth: " + base64.b64encode(b'{"username":"user","password":"right"}').decode()
     assert "access denied" in curl("--unix-socket", node1.socket, "-H", login, f"http://skep/distribution/{OPEN}/redirected/json")
     assert "/token" not in (WORK / "requests").read_text()
+    hosts.write_text(plain)  # with a CA, containerd 2 repeats a refused request over TLS
 
 
 def test_skep_asks_a_credential_helper(tmp_path):

@@ -55,3 +55,14 @@ def test_an_unknown_option_of_an_attachment_is_stored(node):
         node.docker(f"network connect --driver-opt key=value {network} options")
         assert attachment(node, "options", network)["DriverOpts"] == {"key": "value"}
     node.docker("start options")
+
+
+def test_a_new_bridge_takes_the_mtu_of_a_smaller_uplink(node):
+    def mtu_after(command):
+        node.shell(command)
+        node.restart()
+        network = node.docker("network create", f"sized{len(command)}")
+        return node.docker(f"run --rm --network {network} {BUSYBOX} cat /sys/class/net/eth0/mtu")
+
+    assert mtu_after("ip link add uplink mtu 1450 type veth && ip link set uplink up && ip route add default dev uplink metric 999") == "1450"
+    assert mtu_after("ip link del uplink") == "1500"

@@ -49,7 +49,7 @@ def add_blob(files, kind, data):
 
 
 def oci(name, machine=architecture(), content=None):
-    """An index within the index, with a platform whose blobs are absent, and an attestation."""
+    """An index within the index, with a platform whose blobs are absent, and an attestation. Docker 29 adds one at the top."""
     files = []
     put = functools.partial(add_blob, files)
     layers = [BASE, tar(("build", name.encode()))]
@@ -62,7 +62,9 @@ def oci(name, machine=architecture(), content=None):
         {**manifest, "platform": {"os": "linux", "architecture": machine}},
         {**absent, "platform": {"os": "unknown", "architecture": "unknown"}}]}))
     named = {**index, "annotations": {"org.opencontainers.image.ref.name": f"{name}:1"}}
-    return tar(("oci-layout", b"{}"), ("index.json", text({"schemaVersion": 2, "manifests": [named]})), *files)
+    statement = {"schemaVersion": 2, "config": put("config.v1+json", config_of([], os="unknown", architecture="unknown")), "layers": []}
+    referrer = {**put("manifest.v1+json", text(statement)), "annotations": {"io.containerd.manifest.subject": manifest["digest"]}}
+    return tar(("oci-layout", b"{}"), ("index.json", text({"schemaVersion": 2, "manifests": [named, referrer]})), *files)
 
 
 def for_platforms(programs, files=(), **config):
