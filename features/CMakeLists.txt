@@ -12,7 +12,7 @@ endif()
 set(rules_headers store)
 set(rules_uses skep_planner skep_status skep_codec)
 set(daemon_headers daemon)
-set(daemon_uses skep_api skep_manager skep_pki nlohmann_json::nlohmann_json)
+set(daemon_uses skep_api skep_manager skep_pki nlohmann_json::nlohmann_json OpenSSL::SSL)
 set(cli_headers json)
 set(cli_uses skep_cli_commands nlohmann_json::nlohmann_json)
 

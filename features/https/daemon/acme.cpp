@@ -2,19 +2,18 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "features/https/daemon/acme.hpp"
 
-#include <netdb.h>
-#include <poll.h>
 #include <sched.h>
 #include <sys/mount.h>
-#include <sys/socket.h>
 #include <sys/stat.h>
 
 #include <future>
 #include <set>
+#include <thread>
 
 #include "core/base/text.hpp"
 #include "daemon/base/folders.hpp"
 #include "daemon/base/sandbox.hpp"
+#include "features/https/daemon/challenge.hpp"
 #include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/process.hpp"
@@ -26,7 +25,9 @@ namespace {
 constexpr int kAcmeStepMs = 50;
 constexpr size_t kAcmeOutputBytesMax = 64 << 10;
 constexpr size_t kAddressesCheckedMax = 8;
-constexpr std::chrono::seconds kChallengeWait{3};
+// Let's Encrypt sheds load with these words, under the same type of error as for a quota, and wants a retry.
+constexpr char kBusyWords[] = "Service busy";
+constexpr int kBusyPausesS[] = {2, 4, 8};
 constexpr auto kAcmeUser = static_cast<uid_t>(base::SandboxUser::acme);
 constexpr char kTrustAdvice[] =
     "; install ca-certificates on all managers, or give your own CA's root certificate to "
@@ -49,35 +50,6 @@ Result<os::Exit> run_unprivileged(const AcmeJob& job, std::vector<std::string> w
   }
   SKEP_TRY_ASSIGN(std::string text, os::read_up_to(output.get(), kAcmeOutputBytesMax, "output", 0));
   return os::Exit{child.wait(), std::move(text)};
-}
-
-// Returns the HTTP response of `address` to the challenge "skep"; empty if there is none.
-std::string fetch_challenge(AcmeJob job, const std::string& address) {
-  job.deadline = base::mono_time() + kChallengeWait;
-  const addrinfo hints{.ai_flags = AI_NUMERICHOST, .ai_socktype = SOCK_STREAM};
-  addrinfo* to = nullptr;
-  if (getaddrinfo(address.c_str(), "80", &hints, &to) != 0) return "";
-  const Descriptor link(::socket(to->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
-  const bool begun =
-      ::connect(link.get(), to->ai_addr, to->ai_addrlen) == 0 || errno == EINPROGRESS;
-  freeaddrinfo(to);
-  const auto ready = [&](short event) {
-    for (pollfd waited{link.get(), event, 0}; begun && !is_over(job);) {
-      if (::poll(&waited, 1, kAcmeStepMs) > 0) return true;
-    }
-    return false;
-  };
-  const std::string request = "GET /.well-known/acme-challenge/skep HTTP/1.1\r\nHost: " + job.host +
-                              "\r\nConnection: close\r\n\r\n";
-  if (!ready(POLLOUT) || ::send(link.get(), request.data(), request.size(), MSG_NOSIGNAL) < 0)
-    return "";
-  std::string response;
-  for (char piece[4096]; response.size() < kAcmeOutputBytesMax && ready(POLLIN);) {
-    const ssize_t size = ::recv(link.get(), piece, sizeof piece, 0);
-    if (size <= 0) break;
-    response.append(piece, static_cast<size_t>(size));
-  }
-  return response;
 }
 
 // Gives the calling thread its own /etc/ssl, which serves as uacme's folder.
@@ -113,7 +85,7 @@ Status enter_acme_folder(const AcmeJob& job) {
 }
 
 // The failures of uacme that have a known cure.
-enum class Cure : uint8_t { none, create_account, repeat, new_key };
+enum class Cure : uint8_t { none, create_account, repeat, wait, new_key };
 
 struct AcmeRun {
   Result<std::string> pem;  // the chain and the key, if uacme has made them
@@ -126,6 +98,7 @@ Cure cure_for(const std::string& output) {
   constexpr std::pair<const char*, Cure> kCures[] = {
       {"no account associated", Cure::create_account},
       {"failed to parse challenge", Cure::repeat},
+      {kBusyWords, Cure::wait},
       {"deactivated", Cure::new_key}};
   for (const auto& [words, cure] : kCures) {
     if (output.find(words) != std::string::npos) return cure;
@@ -142,7 +115,9 @@ tl::unexpected<Error> acme_failure(const std::string& output) {
   if (const std::string detail = rest_of_line("\"detail\": \""); !detail.empty()) {
     const bool limited = output.find("acme:error:rateLimited") != std::string::npos;
     return fail(
-        limited ? ErrorKind::exhausted : ErrorKind::denied,
+        detail.starts_with(kBusyWords) ? ErrorKind::unavailable
+        : limited                      ? ErrorKind::exhausted
+                                       : ErrorKind::denied,
         "the CA says: " + model::replace_all(detail.substr(0, detail.rfind('"')), "\\", ""));
   }
   const std::string why = rest_of_line(" failed: ");  // in libcurl's words
@@ -154,7 +129,7 @@ tl::unexpected<Error> acme_failure(const std::string& output) {
 }
 
 // Runs `uacme VERB [ARGUMENT]`.
-AcmeRun run_uacme(const AcmeJob& job, const char* verb, const std::string& argument) {
+AcmeRun run_uacme_once(const AcmeJob& job, const char* verb, const std::string& argument) {
   AcmeRun run;
   const auto work = [&]() -> Result<std::string> {
     SKEP_TRY(enter_acme_folder(job));
@@ -182,6 +157,19 @@ AcmeRun run_uacme(const AcmeJob& job, const char* verb, const std::string& argum
   return run;
 }
 
+AcmeRun run_uacme(const AcmeJob& job, const char* verb, const std::string& argument) {
+  AcmeRun run = run_uacme_once(job, verb, argument);
+  for (const int pause_s : kBusyPausesS) {
+    if (run.cure != Cure::wait) break;
+    for (int waited_ms = 0; waited_ms < pause_s * 1000; waited_ms += kAcmeStepMs) {
+      if (is_over(job)) return run;
+      std::this_thread::sleep_for(std::chrono::milliseconds(kAcmeStepMs));
+    }
+    run = run_uacme_once(job, verb, argument);
+  }
+  return run;
+}
+
 }  // namespace
 
 Status check_name(const AcmeJob& job) {
@@ -200,13 +188,14 @@ Status check_name(const AcmeJob& job) {
   }
   bool answered = false;
   for (const std::string& address : addresses) {
-    const std::string response = fetch_challenge(job, address);
-    if (!response.empty() && response.find("skep." + job.keys.thumbprint) == std::string::npos) {
+    if (is_over(job)) break;
+    const std::optional<std::string> response = fetch_challenge(job.host, address);
+    if (response && response->find("skep." + job.keys.thumbprint) == std::string::npos) {
       return fail(ErrorKind::precondition,
                   "the name points to " + address +
                       ", where another server answers on port 80; correct its DNS record");
     }
-    answered = answered || !response.empty();
+    answered = answered || response.has_value();
   }
   if (answered) return {};
   return fail(ErrorKind::unavailable, "nothing answers on port 80 of the name's addresses");

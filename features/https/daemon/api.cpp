@@ -123,7 +123,12 @@ Result<model::HttpsChange> https_setup(const model::Cluster& cluster, const Requ
     take("AgreeTOS", agrees);
     take("DNSKeys", change.credentials.dns_keys);
     take("EABKeyID", change.credentials.eab_id);
-    take("EABKey", change.credentials.eab_key);
+    std::string& key = change.credentials.eab_key;
+    take("EABKey", key);
+    // Some CAs show plain base64, but uacme takes only base64url without padding.
+    std::erase(key, '=');
+    std::ranges::replace(key, '+', '-');
+    std::ranges::replace(key, '/', '_');
   } catch (const nlohmann::json::exception& wrong) {
     return fail(ErrorKind::invalid, std::string("can't read the settings: ") + wrong.what());
   }

@@ -79,7 +79,9 @@ def github(step, number=""):
 def gitlab(job, number=""):
     file = yaml.safe_load(GITLAB)
     variables = {name: value.replace("$CI_MERGE_REQUEST_IID", str(number)) for name, value in file["variables"].items()}
-    return on_runner("\n".join([*file["default"]["before_script"], file[job]["script"]]),
+    install, *steps = file["default"]["before_script"]
+    assert file["default"]["image"].startswith("debian:") and install.startswith("apt-get"), "the runner here is a Debian with those programs"
+    return on_runner("\n".join([*steps, file[job]["script"]]),
                      variables | {"DOCKER_HOST": "unix:///run/dockerd.sock"})
 
 

@@ -3,16 +3,20 @@
 SPDX-License-Identifier: Apache-2.0
 """
 import contextlib
+import http.server
 import os
 import pathlib
 import shutil
+import ssl
 import tempfile
+import threading
 
 import pytest
 
 import pages
 from acme import DIRECTORY, OUTSIDE, Pebble, create_site, listed, point, self_signed, served
 from harness import BIN, FROM_OUTSIDE, Matching, after, background, curl, eventually, needs, node1, node2, node3, run
+from traffic import inside
 
 pytestmark = [pytest.mark.cluster(3), pytest.mark.endurance, needs("pebble", "uacme")]
 
@@ -195,3 +199,44 @@ def test_an_order_goes_on_if_uacme_stops_at_a_challenge_without_a_token(ca):
         create_site(node1, "shuffled", "shuffled.test")
         eventually((folder / "failed").exists, within_s=60)
         served("shuffled.test", ca.root, within_s=45)  # a second order would begin after 60 s
+
+
+def test_a_busy_answer_of_the_ca_is_repeated_at_once(ca):
+    """A script prints what uacme does when Let's Encrypt sheds load, once for the account and once for the order."""
+    busy = '{\n "type": "urn:ietf:params:acme:error:rateLimited",\n "detail": "Service busy; retry later."\n}'
+    point("busy.test", node2.address)
+    with before_uacme(f"case $* in *busy.test) step=order;; *) step=account;; esac; mkdir $folder/$step && echo '{busy}' && exit 2") as folder:
+        node1.skep(f"https setup --agree-tos --email busy@example.com {ca.flags}")
+        create_site(node1, "busy", "busy.test")
+        served("busy.test", ca.root, within_s=45)
+        assert (folder / "account").exists() and (folder / "order").exists()
+
+
+class RedirectingCdn(http.server.BaseHTTPRequestHandler):
+    """Like Cloudflare with "Always Use HTTPS" and its integrity check."""
+
+    def do_GET(self):
+        is_secure = isinstance(self.connection, ssl.SSLSocket)
+        self.send_response(403 if "User-Agent" not in self.headers else 200 if is_secure else 301)
+        self.send_header("Location", f"https://{self.headers['Host']}{self.path}")
+        self.end_headers()
+        if is_secure and "User-Agent" in self.headers:
+            self.wfile.write(curl(node2.address + self.path).encode())
+
+
+def test_a_name_behind_a_cdn_that_redirects_to_https_is_ordered(ca, tmp_path):
+    node1.skep(f"https setup --agree-tos {ca.flags}")
+    with inside("/run/netns/skep-net"):
+        servers = [http.server.HTTPServer((OUTSIDE, port), RedirectingCdn) for port in (80, 443)]
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(*self_signed(tmp_path / "edge", "DNS:cdn.test"))
+    servers[1].socket = tls.wrap_socket(servers[1].socket, server_side=True)
+    with contextlib.ExitStack() as stack:
+        for server in servers:
+            threading.Thread(target=stack.enter_context(server).serve_forever, daemon=True).start()
+            stack.callback(server.shutdown)
+        point("cdn.test", OUTSIDE)
+        before = ca.orders()
+        create_site(node1, "cdn", "cdn.test")
+        eventually(lambda: listed(node1, "cdn.test")["Problem"] + str(ca.orders()), str(before + 1))
+        served("cdn.test", ca.root)

@@ -156,6 +156,15 @@ def test_a_bad_receiver_delays_nobody_and_is_a_problem(mail, hooks):
         eventually(inboxes.has_all_clear)
 
 
+def test_a_refusal_has_the_receivers_own_words_and_none_of_the_url(mail, hooks):
+    node1.skep(f"notify add --format ping {hooks.url}/mistyped")
+    node1.skep("notify test ping", fails=r"status 200: OK \(not found\)")
+    node1.skep(f"notify add --name gone {hooks.url}/gone/sesame")
+    node1.skep("notify test gone", fails=r"status 404: no hook at /\*\*\*/\*\*\*$")
+    node1.skep(f"notify add --to ann@example.com --from stranger@example.com smtp://{OUTSIDE_ADDRESS}")
+    node1.skep("notify test mail", fails="check --from and --to: 550 not your address")
+
+
 def test_a_thousand_problems_are_a_few_short_messages(mail, hooks):
     with Inboxes(mail, hooks, delay_s=20) as inboxes:
         for number in range(1000):

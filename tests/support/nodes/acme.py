@@ -2,6 +2,7 @@
 
 SPDX-License-Identifier: Apache-2.0
 """
+import base64
 import contextlib
 import http.client
 import json
@@ -15,7 +16,7 @@ from traffic import socket_in
 
 OUTSIDE = "10.77.0.1"
 DIRECTORY = f"https://{OUTSIDE}:14000/dir"
-EAB_KEY = "dGhlIGtleSBvZiB0aGUgYmluZGluZyBpbiB0aGUgdGVzdHMh"
+EAB_KEY = b"the key of the binding in the tests ???>>>!"  # its base64 has +, / and =
 EC_KEY = "ec -pkeyopt ec_paramgen_curve:P-256"
 
 
@@ -85,10 +86,11 @@ class Pebble(contextlib.ExitStack):
         self.tls = self_signed(folder / "pebble", f"IP:{OUTSIDE}")
         self.flags = f"--directory {DIRECTORY} --directory-ca {self.tls[0]}"
         if binds_accounts:
-            (folder / "eab.key").write_text(EAB_KEY + "\n")
+            (folder / "eab.key").write_bytes(base64.b64encode(EAB_KEY) + b"\r\n")
             self.flags += f" --eab-id one --eab-key-file {folder / 'eab.key'}"
         self.config.write_text(json.dumps({"pebble": {
-            "externalAccountBindingRequired": binds_accounts, "externalAccountMACKeys": {"one": EAB_KEY},
+            "externalAccountBindingRequired": binds_accounts,
+            "externalAccountMACKeys": {"one": base64.urlsafe_b64encode(EAB_KEY).decode().rstrip("=")},
             "listenAddress": f"{OUTSIDE}:14000", "managementListenAddress": f"{OUTSIDE}:15000", "httpPort": 80, "tlsPort": 443,
             "certificate": self.tls[0], "privateKey": self.tls[1], "certificateValidityPeriod": life_s}}))
 

@@ -29,6 +29,8 @@ auth_advertise_hosts = ${{if def:tls_in_cipher{{*}}}}
 acl_smtp_rcpt = check
 begin acl
 check:
+  deny senders = stranger@example.com
+       message = not your address
   accept authenticated = *
   accept condition = ${{if eq{{$received_port}}{{25}}}}
 begin routers
@@ -85,10 +87,12 @@ class Hook(http.server.BaseHTTPRequestHandler):
         self.server.requests.append((self.path, self.headers, body))
         if self.path.startswith("/hangs"):
             return self.server.over.wait()
-        self.send_response(307 if self.path.startswith("/redirects") else 200)
+        self.send_response(307 if self.path.startswith("/redirects") else 404 if self.path.startswith("/gone") else 200)
         self.send_header("Location", "/followed")
         self.end_headers()
         with contextlib.suppress(OSError):
+            if self.path.startswith(("/gone", "/mistyped")):
+                self.wfile.write(b"OK (not found)" if self.path == "/mistyped" else f"no hook at {self.path}".encode())
             while self.path.startswith("/endless") and not self.server.over.is_set():
                 self.wfile.write(bytes(4096))
 
@@ -99,7 +103,10 @@ class Hook(http.server.BaseHTTPRequestHandler):
 
 
 class Webhooks(http.server.ThreadingHTTPServer):
-    """Within `with`: records each request. The paths /hangs, /redirects and /endless behave as they are named."""
+    """Within `with`: records each request. The paths /hangs, /redirects, /gone and /endless behave as they are named.
+
+    /mistyped answers as healthchecks.io does for an unknown check.
+    """
 
     def __init__(self):
         with inside(OUTSIDE):
