@@ -226,7 +226,8 @@ class StackClient {
       if (own_code) code = std::max(code.value_or(0), *own_code);
       if (has_volumes && !own_code)
         say("The managers know no volume that " + name_ +
-            " owns. External and cluster volumes stay, and those of `docker stack deploy`.");
+            " owns. External, shared and cluster volumes stay, and those of `docker stack "
+            "deploy`.");
     } else if (has_volumes) {
       say("The volumes of " + name_ + " stay, with their data; `skep stack rm --volumes " + name_ +
           "` removes them.");
@@ -335,7 +336,7 @@ class StackClient {
                         "is back, run `skep --node {1} volume rm {0}`",
                         text_at(one, "/Name"), text_at(host, "")),
             stderr);
-      is_any_kept |= !kept.empty();
+      is_any_kept |= !kept.empty() && !flag_at(one, "/Shared");
       code = kept.empty() && leftovers.empty() ? code.value_or(0) : 1;
     }
     if (is_any_kept)

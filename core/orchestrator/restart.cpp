@@ -4,7 +4,6 @@
 
 #include <algorithm>
 
-#include "core/data/fences.hpp"
 #include "core/data/where.hpp"
 #include "core/model/spec_parts.hpp"
 #include "core/orchestrator/share_writers.hpp"
@@ -196,10 +195,8 @@ bool presumed_stopped(const store::View& view, const Task& task) {
 }
 
 bool may_erase(const store::View& view, const Task& task) {
-  // The next task of its slot must be able to wait for it.
-  if (node_gone(view, task) && may_still_write(view, task) &&
-      data::can_release(view, data::fence_on(view, task.node, task.id.str())))
-    return false;
+  // Its service's next task must be able to wait for it.
+  if (node_gone(view, task) && may_still_write(view, task)) return false;
   return node_gone(view, task) || (!task.status.reserves_addresses && presumed_stopped(view, task));
 }
 
@@ -359,6 +356,8 @@ void restart(store::Draft& draft, const Task& task, RestartCause cause, model::W
 std::optional<Wait> release_if_due(store::Draft& draft, const Task& task, model::WallTime now) {
   if (task.desired != TaskState::ready || !task.start_at || task.ended()) return std::nullopt;
   if (now < task.start_at) return Wait{task.start_at, task.start_after};
+  if (const store::Row<Task> writer = writer_before(draft, task))
+    return Wait{now + kWriterCheckPeriod, writer->id};
   for (const store::Row<Task>& before : draft.tasks_of_slot(task.service, task.slot)) {
     // A replica that goes back to its data may find an even older task still stopping on that data.
     const bool has_its_volumes =
@@ -368,7 +367,6 @@ std::optional<Wait> release_if_due(store::Draft& draft, const Task& task, model:
     // The old task hasn't been told to stop yet; a rolling update decides when to stop it.
     if (before->wanted()) return Wait{std::nullopt, before->id};
     const model::WallTime latest = task.start_at + longest_stop(draft, *before);
-    if (may_still_write(draft, *before)) return Wait{now + kWriterCheckPeriod, before->id};
     if (now < latest) return Wait{latest, before->id};
   }
   Task released = task;

@@ -18,5 +18,7 @@ namespace skep::orchestrator {
 std::string share_written_alone(const store::View& view, const model::Task& task);
 // Whether it has such a share, and nothing says that it has stopped writing.
 bool may_still_write(const store::View& view, const model::Task& task);
+// A task that was told to stop, and may still write where `next` will; or null. `next` waits for it from its placement on.
+store::Row<model::Task> writer_before(const store::View& view, const model::Task& next);
 
 }  // namespace skep::orchestrator

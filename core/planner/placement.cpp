@@ -14,6 +14,8 @@
 #include <utility>
 
 #include "core/data/where.hpp"
+#include "core/orchestrator/restart.hpp"
+#include "core/orchestrator/share_writers.hpp"
 #include "core/orchestrator/versions.hpp"
 #include "core/planner/module.hpp"
 #include "core/rules/constraint.hpp"
@@ -72,7 +74,14 @@ std::vector<store::Row<Task>> free_to_place(store::Draft& draft, const model::Se
           {{model::ConditionKind::awaits_dependency, model::wait_message(*service.wait)}}};
       draft.put(std::move(blocked));
     } else if (!orchestrator::may_adopt_spec(service, *task) || !match.outdated(*task)) {
-      tasks.push_back(std::move(task));
+      // Every task passes here before it starts, with its last spec, whoever has made it.
+      if (const store::Row<Task> writer = orchestrator::writer_before(draft, *task);
+          writer && task->desired == model::TaskState::running) {
+        Task held = *task;
+        orchestrator::wait_for(&held, *writer, task->status.applied_at);
+        draft.put(std::move(held));
+      }
+      tasks.push_back(draft.task(id));
     }
   }
   return tasks;

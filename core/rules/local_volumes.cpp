@@ -11,6 +11,7 @@
 
 #include "core/base/text.hpp"
 #include "core/rules/features.hpp"
+#include "core/rules/lone_writers.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/mounts.hpp"
 #include "core/rules/networks.hpp"
@@ -85,7 +86,7 @@ bool must_stop_first(const ServiceSpec& spec, const IsLocal& is_local) {
   if (allows_overlap(spec)) return false;
   // Several replicas write to a share at the same time anyway.
   const auto is_written_alone = [&](const Mount& mount) {
-    return concurrent_tasks(spec) == 1 && mount.type == MountType::volume && mount.volume &&
+    return has_place_alone(spec, mount) && mount.type == MountType::volume && mount.volume &&
            mount.volume->driver && !mount.source.empty() &&
            storage_of(*mount.volume->driver, mount.volume->labels) != Storage::memory;
   };

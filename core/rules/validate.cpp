@@ -94,15 +94,23 @@ tl::unexpected<Error> refuse_label(const Labels::value_type& label, const std::s
   return refuse("Labels", "label '" + label.first + "' is '" + label.second + "'; " + why);
 }
 
+std::string advice_for_label(const std::string& unknown) {
+  std::vector<std::string> known(kKnownReservedLabels.begin(), kKnownReservedLabels.end());
+  for (const FeatureRules* feature : feature_rules()) {
+    for (const FeatureLabel& label : feature->labels) known.emplace_back(label.name);
+  }
+  const std::optional<std::string> meant = nearest_word(unknown, known);
+  return meant ? "did you mean " + *meant + "?" : "check its spelling, or use another prefix";
+}
+
 Status validate_labels(std::string_view field, const Labels& labels, bool reserved_known) {
   if (labels.size() > kLabelsMax) return refuse(field, "more than 1024 labels");
   for (const auto& [key, value] : labels) {
     if (key.empty()) return refuse(field, "a label has an empty name");
     if (!key.starts_with(kReservedPrefix) || key == kOriginalNameLabel) continue;
     if (std::ranges::count(kKnownReservedLabels, key) == 0 && !find_feature_label(key)) {
-      return refuse(field, "label '" + key +
-                               "' is in the reserved range skep. and not known; check its "
-                               "spelling, or use another prefix");
+      return refuse(field, "label '" + key + "' is in the reserved range skep. and not known; " +
+                               advice_for_label(key));
     }
     if (!reserved_known) {
       return refuse(field, "label '" + key +

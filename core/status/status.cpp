@@ -122,7 +122,8 @@ class Assessment {
            {},
            "this manager reaches no leader",
            share(majority, managers,
-                 "managers must reach each other. Tasks go on running, but nothing can change, and "
+                 "managers must reach each other. Most tasks go on running, but nothing can "
+                 "change, and "
                  "all else here may be out of date. If the others are only busy or restarting, "
                  "wait. If they are lost for good, run `skep swarm init --force-new-cluster` on "
                  "one remaining manager")});

@@ -3,8 +3,9 @@
 //
 //   nodes N                           must come first
 //   deploy NAME KEY=VALUE...          creates or replaces a service, which is its own stack. Keys: a
-//                                     kind of mount with the volume's name, replicas (or `global`),
-//                                     constraint, restart, network, memory (GiB), cap, publish, and any label that begins with "skep.".
+//                                     kind of mount with the volume's name, replicas (or `global`, `job`),
+//                                     constraint, restart, network, memory (GiB), cap, publish, attempts,
+//                                     subpath (of the mount before it), and any label that begins with "skep.".
 //                                     `stack` names its owner, which also owns a later `config`
 //   key STACK                         adds a user who may deploy that stack
 //   rm-config NAME                    removes a config
@@ -208,7 +209,13 @@ class BackupScript {
     spec.labels = {{model::kStackLabel, spec.name}};
     for (size_t at = 2; at < words.size(); ++at) {
       const auto [key, value] = key_and_value(words[at]);
-      if (key == "replicas") {
+      if (key == "replicas" && value == "job") {
+        spec.mode = model::ReplicatedJob();
+      } else if (key == "subpath") {
+        spec.task.container.mounts.back().volume->subpath = value;
+      } else if (key == "attempts") {
+        spec.task.restart.emplace().max_attempts = std::stoul(value);
+      } else if (key == "replicas") {
         spec.mode =
             value == "global" ? model::Mode(model::Global()) : model::Replicated{std::stoul(value)};
       } else if (key == "constraint") {

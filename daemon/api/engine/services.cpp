@@ -33,6 +33,7 @@ namespace {
 
 Result<model::ServiceSpec> requested_spec(const Request& request) {
   SKEP_TRY_ASSIGN(model::ServiceSpec spec, docker_json::parse_service_spec(request.body));
+  drop_labels_that_are_off(spec.labels);
   SKEP_TRY(model::validate_service_spec(spec));
   SKEP_TRY(model::apply_host_labels(spec.labels, spec.task.container));
   SKEP_TRY(model::may_use_host(request.principal, model::host_access(spec)));

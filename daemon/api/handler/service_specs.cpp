@@ -223,16 +223,19 @@ std::vector<std::string> rollback_warnings(const model::ServiceSpec& present,
   return warnings;
 }
 
+void drop_labels_that_are_off(model::Labels& labels) {
+  for (const model::FeatureLabel* label : model::feature_labels_in(labels)) {
+    if (label->may_be_off && model::label_value(labels, label->name) == "off")
+      labels.erase(std::string(label->name));
+  }
+}
+
 Status settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,
                    const store::View& store, std::vector<std::string>& warnings) {
   const model::ClusterSpec& cluster = store.cluster()->spec;
   SKEP_TRY(agent::check_log_patterns("TaskTemplate.LogDriver", model::log_driver_of(spec.task)));
   SKEP_TRY(settle_schedule(spec));
-  // A Compose file's variable can't leave a label out.
-  for (const model::FeatureLabel* label : model::feature_labels_in(spec.labels)) {
-    if (label->may_be_off && model::label_value(spec.labels, label->name) == "off")
-      spec.labels.erase(std::string(label->name));
-  }
+  drop_labels_that_are_off(spec.labels);
   SKEP_TRY(data::check_volume_options(store, before, spec));
   if (before) spec.task.guarded_volumes = before->task.guarded_volumes;
   spec.task.confined = before && before->task.confined;

@@ -40,6 +40,9 @@ Status may_steer_group(const model::Principal& principal, const store::View& sto
 
 // Whether the features have a say in a change to this spec.
 bool needs_vetting(const model::ServiceSpec& spec);
+// See FeatureLabel::may_be_off. A Compose file's variable can't leave a label out.
+void drop_labels_that_are_off(model::Labels& labels);
+
 // Asks each feature. See FeatureRules::vet_change.
 Status vet_change(const store::View& before, const store::View& after,
                   const model::Principal& principal);

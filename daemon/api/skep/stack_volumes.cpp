@@ -1,6 +1,6 @@
 // DELETE /skep/v1/stacks/NAME/volumes removes the volumes that a removed stack owns, on all nodes.
 //
-// The answer is [{"Name", "Hostname", "Kept", "Leftovers"}..]. "Kept" says why a volume is still there,
+// The answer is [{"Name", "Hostname", "Kept", "Shared", "Leftovers"}..]. "Kept" says why a volume is still there,
 // and is empty if it was removed. "Leftovers" are the machines that still have a copy of a removed one.
 // Only the managers' record says what the stack owns, so an external volume, a bind and another stack's
 // volume of a similar name are never touched. The request goes on if its client leaves.
@@ -36,7 +36,8 @@ Status check_removable(const store::View& whole, const store::View& visible,
                                          ? "service " + users.front()->name + " mounts it"
                                          : "another service mounts it");
   }
-  if (record.shared) return fail(ErrorKind::conflict, "its data is on shared storage");
+  if (record.shared)
+    return fail(ErrorKind::conflict, "its data is on shared storage; delete it there");
   if (record.state == model::Data::State::expected)
     return fail(ErrorKind::conflict, "no task of the stack has been seen to start with it");
   return {};
@@ -133,6 +134,7 @@ Answer remove_stack_volumes(Context& context, const Request& request, Exchange&)
     row["Name"] = record->name;
     row["Hostname"] = record->is_removed() ? spare_of(*record)->hostname : record->hostname;
     row["Kept"] = removed ? "" : removed.error().message;
+    row["Shared"] = record->shared;
     row["Leftovers"] = removed.value_or(std::set<std::string>());
   }
   co_return Response::json(json_text(list));

@@ -133,7 +133,12 @@ asio::awaitable<Result<HealthByNode>> gather_node_health(Context& context, Role 
   std::vector<model::NodeId> nodes;
   LargeRead read = co_await LargeRead::begin(context);
   SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
-  if (!context.control.leader()) co_return all;
+  if (!context.control.leader()) {
+    // A node that is alone stops some containers, and only it can say so.
+    if (const std::string& stopped = context.shared.stopped_work; !stopped.empty())
+      all[context.control.membership().node].stopped_work = stopped;
+    co_return all;
+  }
   const auto choose_nodes = [&] {
     store->each_node([&](const store::Row<model::Node>& node) {
       if (node->status.state != model::NodeState::ready) return;

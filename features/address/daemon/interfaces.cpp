@@ -15,7 +15,9 @@
 #include <cstring>
 #include <memory>
 
+#include "core/base/text.hpp"
 #include "lib/os_error.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::address {
 namespace {
@@ -111,6 +113,12 @@ Result<Interface> interface_for(model::Ipv4 ip, Place place) {
   }));
   if (is_own && place == Place::lan)
     return fail(ErrorKind::busy, ip.str() + " is one of its own addresses; choose a free one");
+  // A row has the gateway after its destination, as the address's bytes in the machine's order.
+  for (const std::string& row : model::split(os::read_or_empty("/proc/net/route"), '\n')) {
+    const std::vector<std::string> fields = model::split(row, '\t');
+    if (fields.size() > 2 && model::parse_number<uint32_t>(fields[2], 16) == htonl(ip.bits))
+      return fail(ErrorKind::busy, ip.str() + " is its gateway; choose a free address");
+  }
   if (name.empty())
     return fail(ErrorKind::not_found,
                 "no interface has " + ip.str() +
@@ -178,8 +186,9 @@ Status Arp::send(model::Ipv4 sender, uint64_t epoch) const {
   return {};
 }
 
-std::optional<Arp::Claim> Arp::heard() const {
-  std::optional<Claim> best;
+Arp::Heard Arp::heard() const {
+  Heard all;
+  std::optional<Claim>& best = all.claim;
   const uint32_t about = htonl(ip_.bits);
   for (int count = 0; count < kPacketsReadMax; ++count) {
     Packet packet{};
@@ -189,14 +198,16 @@ std::optional<Arp::Claim> Arp::heard() const {
                  &size) < 0)
       break;
     // A packet of another VLAN is for another host.
-    if (from.sll_pkttype == PACKET_OTHERHOST || std::ranges::equal(packet.arp.arp_sha, mac_) ||
-        std::memcmp(packet.arp.arp_spa, &about, sizeof about) != 0)
+    if (from.sll_pkttype == PACKET_OTHERHOST || std::ranges::equal(packet.arp.arp_sha, mac_))
       continue;
+    all.is_sought |= from.sll_pkttype == PACKET_BROADCAST &&
+                     std::memcmp(packet.arp.arp_tpa, &about, sizeof about) == 0;
+    if (std::memcmp(packet.arp.arp_spa, &about, sizeof about) != 0) continue;
     const uint64_t epoch = packet.mark == kMark ? be64toh(packet.epoch) : 0;
     if (!best || best->epoch < epoch)
       best = {fmt::format("{:02x}", fmt::join(packet.arp.arp_sha, ":")), epoch};
   }
-  return best;
+  return all;
 }
 
 }  // namespace skep::address

@@ -47,8 +47,12 @@ class Arp {
     std::string mac;
     uint64_t epoch = 0;  // 0: it is no node's announcement
   };
-  // Reads what has arrived, and returns the claim with the highest epoch.
-  std::optional<Claim> heard() const;
+  struct Heard {
+    std::optional<Claim> claim;  // the one with the highest epoch
+    bool is_sought = false;      // a machine has asked the whole LAN who has the address
+  };
+  // Reads what has arrived.
+  Heard heard() const;
 
  private:
   Arp() = default;

@@ -26,7 +26,7 @@ namespace asio = boost::asio;
 using namespace std::chrono_literals;
 using Words = std::vector<std::string>;
 
-constexpr auto kProbePause = 100ms, kListenPeriod = 500ms;
+constexpr auto kProbePause = 100ms, kListenPeriod = 200ms;
 constexpr int kProbes = 3, kFirstAnnouncements = 3;
 constexpr auto kAnnouncePeriod = 10s;
 constexpr size_t kAnswerBytesMax = 16 << 10;
@@ -95,7 +95,7 @@ asio::awaitable<Status> take(Order::Address address) {
   for (int sent = 0; address.is_new && sent < kProbes; ++sent) {
     SKEP_CO_TRY(arp.probe());
     co_await async::sleep_for(kProbePause);
-    if (const auto claim = arp.heard())
+    if (const auto claim = arp.heard().claim)
       co_return fail(ErrorKind::busy, "the machine " + claim->mac + " has " + address.ip.str() +
                                           "; choose a free address");
   }
@@ -120,11 +120,11 @@ Status speak(std::map<std::pair<model::Ipv4, uint64_t>, Voice>& voices,
     voices.emplace(key, Voice{std::move(arp)});
   }
   Voice& voice = voices.at(key);
-  if (const auto claim = voice.arp.heard()) {
-    if (claim->epoch > address.epoch)
-      return fail(ErrorKind::conflict, "the node at " + claim->mac + " has taken over");
-    voice.announcements = 0;  // a former holder has drawn the visitors to itself
-  }
+  const auto [claim, is_sought] = voice.arp.heard();
+  if (claim && claim->epoch > address.epoch)
+    return fail(ErrorKind::conflict, "the node at " + claim->mac + " has taken over");
+  // A former holder may have drawn the visitors to itself. One whose skepd is dead still answers when asked.
+  if (claim || is_sought) voice.announcements = 0;
   if (base::mono_time() - voice.announced_at <
       (voice.announcements < kFirstAnnouncements ? kListenPeriod / 2 : kAnnouncePeriod))
     return {};

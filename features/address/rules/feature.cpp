@@ -51,7 +51,10 @@ std::string assess(const store::View& view, model::WallTime now,
            .what = "address " + name +
                    (address.successes > 0 && address.failures > 0 ? " couldn't move if it had to"
                                                                   : " may lead nowhere"),
-           .why = standing.problem,
+           .why = standing.problem +
+                  (address.successes > 0 || address.former.empty()
+                       ? ""
+                       : "; visitors probably still come to " + names_of(view, address.former)),
            .command = "skep address ls"});
     }
     model::append_item(

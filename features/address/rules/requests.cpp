@@ -82,7 +82,9 @@ Status put(store::Draft& draft, Addresses& all, model::AddressSpec spec, model::
                 "that is the address " + other->spec.name + " already; use that name");
   if (own != all.end() && (!is_same(*own) || own->spec.kind != spec.kind))
     return fail(ErrorKind::conflict,
-                spec.name + " is another address; remove it first, or choose another name");
+                "the name " + spec.name +
+                    " belongs to another IP or DNS name; run `skep address rm " + spec.name +
+                    "` first, or choose another");
   if (const auto node = draft.first<model::Node>([&](const model::Node& one) {
         return spec.ip && !one.has_left() &&
                std::ranges::count(model::known_addresses(one), spec.ip) > 0;

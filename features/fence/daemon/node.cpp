@@ -76,8 +76,8 @@ void report_stops(api::Context& context, const std::vector<Duty>& duties, const 
       names.empty()
           ? ""
           : model::join({names.begin(), names.end()}, ", ") +
-                " can't work, because this node hears neither of its two witnesses; bring one back "
-                "or, if you know that both are off, run `skep standby resume` here";
+                " can't work, because its node hears neither of its two witnesses; bring one back "
+                "or, if you know that both are off, run `skep standby resume` on that node";
   if (std::exchange(context.shared.stopped_work, text) != text)
     base::log_warning("fence", text.empty() ? "no container is stopped any more" : text);
 }

@@ -7,8 +7,10 @@
 
 #include "core/data/fences.hpp"
 #include "core/orchestrator/share_writers.hpp"
+#include "core/rules/local_volumes.hpp"
 #include "core/rules/networks.hpp"
 #include "core/scheduler/filters.hpp"
+#include "core/store/volumes.hpp"
 
 namespace skep::fence {
 namespace {
@@ -45,6 +47,10 @@ bool may_run_elsewhere(const store::View& view, const model::Service& service, m
   return nullptr != view.first<model::Node>([&](const model::Node& other) {
     return other.id != node && !other.has_left() && model::matches_all(constraints, other);
   });
+}
+
+bool had_company(const model::ServiceSpec& spec) {
+  return model::concurrent_tasks(spec) > 1 || model::allows_overlap(spec);
 }
 
 class Rows final : public planner::Module {
@@ -84,8 +90,12 @@ class Rows final : public planner::Module {
       if (const auto task = view.task(id); task && task->service == change.after->id)
         due_tasks_.insert(id);
     }
-    if (!view.spec_of(*change.after)->task.container.mounts.empty())
-      view.each_task_of_service(change.after->id, [&](const auto& task) { load_task(view, task); });
+    if (view.spec_of(*change.after)->task.container.mounts.empty()) return;
+    view.each_task_of_service(change.after->id, [&](const store::Row<model::Task>& task) {
+      if (writers_.contains(task->id) || !orchestrator::may_still_write(view, *task)) return;
+      due_tasks_.insert(task->id);
+      newly_alone_.insert(task->id);
+    });
   }
   void on_cluster(const store::View& view, const planner::Change<model::Cluster>& change) override {
     if (change.before && change.after &&
@@ -128,6 +138,13 @@ class Rows final : public planner::Module {
  private:
   void check(store::Draft& draft, model::TaskId id) {
     const store::Row<model::Task> task = draft.task(id);
+    // A task that was lost as one of several writers doesn't hold up the one that is left of them.
+    if (newly_alone_.erase(id) > 0 && task && !task->wanted() &&
+        had_company(*draft.spec_of(*task)) && store::is_silent(draft, task->node)) {
+      model::Task settled = *task;
+      settled.is_fenced = true;
+      return draft.put(std::move(settled));
+    }
     if (task && orchestrator::may_still_write(draft, *task)) {
       writers_.insert(id);
       const store::Row<model::Service> service = draft.service(task->service);
@@ -148,6 +165,7 @@ class Rows final : public planner::Module {
   }
 
   model::IdSource& ids_;
+  std::set<model::TaskId> newly_alone_;  // by a change of their service, and not yet checked
   bool all_due_ = true;
   std::set<model::TaskId> writers_;
   planner::DueSet<model::TaskId> due_tasks_;

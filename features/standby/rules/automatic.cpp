@@ -32,7 +32,9 @@ Result<Terms> terms_in(const model::Labels& labels) {
     return refuse(has(kMaxLossLabel) ? kMaxLossLabel : kPromotionsLabel,
                   " needs skep.standby.promote-after; add that, or remove it");
   const Result<model::Nanoseconds> period = period_of(labels);
-  if (!period) return refuse(kPromoteAfterLabel, " needs a standby; add skep.standby=10s");
+  if (!period)
+    return refuse(kPromoteAfterLabel,
+                  " needs a standby; add skep.standby=10s, or remove this label too");
   Terms terms{model::parse_duration(model::label_value(labels, kPromoteAfterLabel)).value_or(0s),
               *period + 5min};
   if (terms.wait < data::kFenceWaitMin || terms.wait > 24h)

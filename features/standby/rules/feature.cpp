@@ -49,7 +49,7 @@ void warn(const model::ServiceSpec* before, const model::ServiceSpec& spec,
                        " on its node; mount that read-only, or make it a volume");
 }
 
-// A rollback keeps the label, because undoing a bad deploy shouldn't delete the standby.
+// A rollback keeps the labels, because undoing a bad deploy shouldn't delete the standby, or end its promotion.
 void keep_label(std::span<const model::ServiceSpec> present,
                 std::span<model::ServiceSpec> restored) {
   for (const model::ServiceSpec& before : present) {
@@ -57,7 +57,13 @@ void keep_label(std::span<const model::ServiceSpec> present,
     if (after == restored.end() || !period_of(before.labels)) continue;
     model::ServiceSpec kept = *after;
     kept.labels.emplace(kStandbyLabel, model::label_value(before.labels, kStandbyLabel));
-    if (validate(kept)) *after = std::move(kept);
+    if (!validate(kept)) continue;
+    *after = kept;
+    if (kept.labels.contains(std::string(kPromoteAfterLabel))) continue;
+    for (const auto& label : before.labels) {
+      if (label.first.starts_with(std::string(kStandbyLabel) + ".")) kept.labels.insert(label);
+    }
+    if (kept.labels != after->labels && validate_automatic(kept)) *after = std::move(kept);
   }
 }
 
@@ -118,6 +124,9 @@ std::string assess(const store::View& view, model::WallTime now,
     if (set.latest().retired) continue;
     const Standing standing = standing_of(view, set, now);
     if (standing.problem) problems.push_back(*standing.problem);
+    // A check with a problem shows no summary.
+    if (standing.problem && !standing.promotion.empty())
+      problems.back().why += ". " + standing.promotion;
     if (!standing.promotion.empty()) promotions += "\n" + standing.promotion;
     ++count;
     beginning += !standing.copy && !standing.problem;

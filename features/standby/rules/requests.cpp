@@ -199,12 +199,17 @@ struct Write {
     const model::Standby& row = set.latest();
     const std::string what = fmt::format(
         "{0} went on from its copy on {1} at {2} UTC, because {3} fell silent. It lacks up to {4} "
-        "of writes, and {5} more if that was only "
-        "cut off. {3} keeps them in a volume {6}.spare-DATE once it is back",
+        "of writes, and {5} more if {3} was only cut off. Once {3} is back, it has them in a "
+        "volume whose name begins with {6}.spare-",
         row.set, other->shown_name(), model::time_text(now).substr(0, 19).replace(10, 1, " "),
         row.hostname, age_text(age_of(draft, set, *set.standby(), now)),
         age_text(fence_of(draft, set)->lease), set.rows.front()->name);
-    edit([&](Standby& one) { one.promotion_note = what; });
+    constexpr size_t kNoteBytesMax = 1000;  // about four promotions
+    const bool keeps_earlier = !row.promoted_at.empty() &&
+                               now - row.promoted_at.back() < kPromotionShownFor &&
+                               row.promotion_note.size() < kNoteBytesMax;
+    const std::string note = keeps_earlier ? what + ". Before that, " + row.promotion_note : what;
+    edit([&](Standby& one) { one.promotion_note = note; });
     model::Cluster cluster = *draft.cluster();
     cluster.notifications.add_news(
         {"promotion/" + row.set, false, what, "skep volume ls --all-nodes", now});

@@ -73,13 +73,12 @@ struct Assessment {
                             : row.failure ? failure_text(view, row)
                                           : "";
     if (is_late) {
-      report(
-          State::behind,
-          fmt::format("the standby copy of {} on {} is {} behind", row.set, standing.copy->hostname,
-                      age_text(standing.age)),
-          why.empty()
-              ? "it is written faster than it can be copied; use a faster link or a longer period"
-              : why);
+      report(State::behind,
+             fmt::format("the standby copy of {} on {} is {} behind", row.set,
+                         standing.copy->hostname, age_text(standing.age)),
+             why.empty() ? "there is no leader, or it is written faster than it can be copied; for "
+                           "that, use a faster link or a longer period"
+                         : why);
       blame(standing.copy->node);
     } else if (why.empty()) {
       standing.state = set.is_checked() ? State::copying : State::checking;

@@ -36,7 +36,7 @@ std::set<std::string> sites_in(const store::View& view) {
 }
 
 // Empty on a single node, and while nothing runs.
-std::string assess(const store::View& view, model::WallTime, std::vector<status::Problem>&) {
+std::string assess(const store::View& view, model::WallTime now, std::vector<status::Problem>&) {
   const store::Totals totals = view.totals();
   if (!view.cluster() || totals.nodes < 2 || totals.slots() == 0 ||
       status::asks_only_managers(view))
@@ -44,7 +44,7 @@ std::string assess(const store::View& view, model::WallTime, std::vector<status:
   std::vector<std::string> lines;
   view.each_node([&](const store::Row<model::Node>& node) {
     if (!node->is_ready()) return;
-    const Losses losses = losses_of(view, *node);
+    const Losses losses = losses_of(view, *node, now);
     if (losses.empty() && !data::quorum_outlives(view, node->id))
       lines.push_back(
           "if " + node->shown_name() +

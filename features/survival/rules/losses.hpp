@@ -16,6 +16,6 @@ namespace skep::survival {
 using Losses = std::map<std::string, std::set<std::string>>;
 
 // Reads the tasks of the node's services, and those of the nodes that would take them.
-Losses losses_of(const store::View& view, const model::Node& node);
+Losses losses_of(const store::View& view, const model::Node& node, model::WallTime now);
 
 }  // namespace skep::survival

@@ -71,6 +71,8 @@ POST:/skep/v1/backups/jobs GET:/skep/v1/backups/plan POST:/skep/v1/backups/merge
 POST:/skep/v1/backups/restores POST:/skep/v1/backups/capture GET:/skep/v1/backups/room GET:/skep/v1/notifications PUT:/skep/v1/notifications
 POST:/skep/v1/notifications POST:/skep/v1/notifications/{name}/test DELETE:/skep/v1/notifications/{name}
 POST:/skep/v1/standbys/{id}/move POST:/skep/v1/standbys/{id}/promote POST:/skep/v1/standby-node/{action}
+GET:/skep/v1/addresses POST:/skep/v1/addresses DELETE:/skep/v1/addresses/{name} POST:/skep/v1/addresses/{name}/move
+POST:/skep/v1/addresses-spare POST:/skep/v1/address-order POST:/skep/v1/fence-order POST:/skep/v1/fences-lift
 GET:/skep/v1/https/traffic POST:/skep/v1/image-check GET:/skep/v1/net/reach
 GET:/containers/{id}/attach/ws GET:/containers/{id}/changes GET:/containers/{id}/export POST:/containers/{id}/checkpoints
 GET:/containers/{id}/checkpoints POST:/build POST:/build/cancel POST:/commit POST:/session POST:/grpc GET:/images/search

@@ -18,6 +18,8 @@ from promises import check
 from samples import CREATE, FACTS, PASSWORD, PLAYGROUND, ROOT, whereabouts
 
 NAMES = sorted(path.name.removesuffix(".tar.xz") for path in samples.SAMPLES.glob("*.tar.xz"))
+# Each sample takes over a minute. These are the oldest two, and those of releases.
+DAILY = {"db0a0262", "49c75762", *(name for name in NAMES if "." in name)}
 pytestmark = needs("restic", "xz")
 
 
@@ -54,7 +56,7 @@ class Sample:
                 eventually(lambda replica=replica: whereabouts(node1, replica), self.facts["Places"][replica])
 
 
-@pytest.fixture(scope="module", params=NAMES)
+@pytest.fixture(scope="module", params=[pytest.param(name, marks=[] if name in DAILY else pytest.mark.endurance) for name in NAMES])
 def sample(request, shared):
     """Also shows the playground's parent folder at ROOT, in the private mounts of isolated.sh."""
     run("mount", "--bind", pathlib.Path(DIR).parent, ROOT)

@@ -7,7 +7,7 @@ import json
 import pytest
 
 import traffic
-from harness import HTTPD, Matching, all_nodes, eventually, node1, node2, node3
+from harness import FROM_OUTSIDE, HTTPD, Matching, all_nodes, eventually, node1, node2, node3, run
 
 pytestmark = pytest.mark.cluster(3)
 IP = "10.77.0.100"
@@ -68,6 +68,23 @@ def test_a_holder_that_was_cut_off_lets_go_when_it_hears_the_new_one(shop):
 
 
 @pytest.mark.endurance
+def test_a_former_holder_whose_skepd_is_dead_keeps_no_visitor(shop):
+    def macs():
+        return run(*FROM_OUTSIDE, "ip", "neigh", "show", IP)
+
+    (first,) = holders()
+    first.playground("kill")
+    (second,) = eventually(lambda: holders(others_of(first)))
+    own = json.loads(second.run("ip -j link show eth0"))[0]["address"]
+    for _ in range(10):
+        run(*FROM_OUTSIDE, "ip", "neigh", "flush", "to", IP)
+        is_served()
+        eventually(macs, Matching(own), within_s=1)
+    first.playground("start")
+    eventually(holders, [second])
+
+
+@pytest.mark.endurance
 def test_it_stays_without_skepd_and_goes_before_a_drain_and_a_shutdown(shop):
     (first,) = holders()
     first.stop_skepd()
@@ -89,6 +106,9 @@ def test_an_address_that_cannot_work_is_refused_and_leaves_nothing():
     node1.skep("address add far --ip 10.78.0.100 --lan", fails="--lan needs a free address of the nodes' LAN")
     node1.skep(f"address add nowhere --ip {IP} --lan --constraint node.labels.edge==1", fails="no node can have it")
     node1.skep(f"address add how --ip {IP}", fails="say who moves it")
+    for node in all_nodes():
+        node.run("ip route add 192.0.2.0/24 via 10.77.0.200")
+    node1.skep("address add router --ip 10.77.0.200 --image busybox -- true", fails="10.77.0.200 is its gateway")
     eventually(lambda: node1.skep("address ls --format json"), "")
 
 

@@ -74,9 +74,10 @@ def test_a_replica_that_is_cut_off_falls_silent_before_its_copy_takes_over():
         assert ask_old() == "TimeoutError"
         eventually(lambda: served_by(second), "copied")
         eventually(lambda: str(hooks.messages()), Matching(rf"db.1 went on from its copy on {second} at .* because {first} fell silent. It lacks up to \d+s"))
+        eventually(lambda: second.skep("status", check=False), Matching("^standbys +warning .*It lacks up to"))
         second.skep("notify rm hook")
     first.playground("heal")
-    assert armed("db")[0] == second
+    eventually(lambda: armed("db")[0], second)
     (spare,) = volumes_on(first, "data.spare-")
     assert (read_volume(first, spare, "cat /data/who"), served_by(first)) == ("diverged", "copied")
     assert "It lacks up to" in node1.skep("standby ls", stderr=subprocess.STDOUT)
@@ -175,7 +176,8 @@ def test_witnesses_that_die_in_turn_stop_nothing_and_both_at_once_need_a_person(
     for node in second, third:
         node.playground("cut")
     eventually(ask, "TimeoutError", within_s=LEASE_S + 3)
-    eventually(lambda: first.skep("status", check=False), Matching("db.1 can't work, because .* run `skep standby resume` here"))
+    eventually(lambda: first.skep("status", check=False),
+               Matching("^nodes +critical .*db.1 can't work, because .* run `skep standby resume` on that node"))
     first.skep("standby resume", input="n\n", fails="nothing was resumed")
     first.skep("standby resume -f")
     assert ask() == "alone"
@@ -223,8 +225,10 @@ def test_a_paused_machine_that_resumes_never_answers():
 @pytest.mark.aftermath
 def test_without_the_label_the_gate_and_the_companions_go():
     first, _ = armed("db")
-    node1.skep("service update -d --label-rm skep.standby.promote-after --label-rm skep.standby.promotions-per-day db")
+    node1.skep("service update -d --label-add skep.standby.promote-after=off --label-rm skep.standby.promotions-per-day db")
     eventually(lambda: "skep-gate" not in gates_of(first))
     assert standby("db")["Auto"] == "off"
     eventually(lambda: [node.pids("process:skep-fence") for node in all_nodes()], [[], [], []])
     node1.skep("service update -d --label-add skep.standby.promote-after=10s --label-add skep.standby.promotions-per-day=100 db")
+    node1.skep("service rollback -d db")
+    assert node1.get("/services/db")["Spec"]["Labels"]["skep.standby.promote-after"] == "10s"

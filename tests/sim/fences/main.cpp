@@ -94,7 +94,7 @@ class Night {
     const bool may_die = !has_share_ || (own.has_skepd && own.companions == 0);
     trace(fmt::format("fault {} for node{} (and node{})", kind, index + 1, other + 1));
     if (kind == 0 && !is_spared) site_.power_off(index);
-    if (kind == 1) own.has_skepd = false;
+    if (kind == 1 && (!has_share_ || own.has_companion)) own.has_skepd = false;
     if (kind == 2 && !is_spared && may_die) site_.kill_companion(index);
     if (kind == 3 && !(is_spared && is_sound(other))) site_.cut_links.emplace(index, other);
     for (size_t one = 0; (kind == 4 || kind == 5) && !is_spared && one < kAll; ++one)

@@ -63,6 +63,7 @@ services:
       - ./redis.conf:/etc/redis/site.conf:ro
       - ${BACKUPS}:/backups:ro
     deploy:
+      labels: {skep.volumes: pin}  # it reads its own node's /backups, not the database's
       placement: {constraints: [node.labels.rack == 1]}
 
   migrate:
