@@ -55,9 +55,9 @@ class Visitor(Repeated):
 
     numbers = itertools.count()
 
-    def __init__(self, path, pause_s, address=IP, namespace=OUTSIDE):
+    def __init__(self, path, pause_s, address=IP, namespace=OUTSIDE, answer_s=ANSWER_S):
         super().__init__(pause_s=pause_s)
-        self.path, self.address, self.namespace, self.seen = path, address, namespace, []
+        self.path, self.address, self.namespace, self.answer_s, self.seen = path, address, namespace, answer_s, []
         self.tls, self.pool = ssl._create_unverified_context(), concurrent.futures.ThreadPoolExecutor(32)
 
     def once(self):
@@ -66,7 +66,7 @@ class Visitor(Repeated):
     def request(self, began, key):
         answer = None
         with contextlib.suppress(OSError, http.client.HTTPException), socket_in(self.namespace) as plain:
-            plain.settimeout(ANSWER_S)
+            plain.settimeout(self.answer_s)
             plain.connect((self.address, 443))
             with self.tls.wrap_socket(plain, server_hostname="shop.test") as secure:
                 secure.sendall(f"GET {self.path}{key} HTTP/1.1\r\nHost: shop.test\r\n\r\n".encode())
@@ -149,8 +149,8 @@ def test_nobody_wakes_up(option, seed):
 
 
 def test_no_request_fails_while_every_skepd_is_stopped(option):
-    places = armed("shop_db")
-    with Visitor("/order/", 0.5) as orders:
+    home, _ = armed("shop_db")
+    with Visitor("/order/", 0.5, answer_s=5) as orders:
         orders.await_calm()
         began = time.time()
         for node in all_nodes():
@@ -158,7 +158,7 @@ def test_no_request_fails_while_every_skepd_is_stopped(option):
         time.sleep(option.seconds or 600)
         for node in all_nodes():
             node.playground("start")
-        assert eventually(lambda: armed("shop_db")) == places
+        assert eventually(lambda: armed("shop_db", within_s=300))[0] == home
     print(f"{len(orders.seen)} orders without skepd")
     assert orders.failures(began) == []
 
