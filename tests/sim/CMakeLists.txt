@@ -55,8 +55,10 @@ add_test(NAME sim_data_first_writes_on_two_nodes COMMAND skep_sim_data 575667789
 add_test(NAME sim_data_a_move_from_an_heir COMMAND skep_sim_data 662507443429)
 skep_sim_test(sim_deploys 500 50 skep_sim_deploys)
 skep_sim_test(sim_fences 1000 100 skep_sim_fences)
-add_test(NAME sim_fences_notice_broken_rules COMMAND skep_sim_fences --broken)
-skep_tier(endurance sim_fences_notice_broken_rules)
+if(NOT SKEP_DAILY_BUILD)  # some rules need thousands of seeds
+  add_test(NAME sim_fences_notice_broken_rules COMMAND skep_sim_fences --broken)
+  set_tests_properties(sim_fences_notice_broken_rules PROPERTIES TIMEOUT 900)
+endif()
 skep_sim_test(sim_updates 2000 50 skep_sim_updates)
 # Regression: a stop-first update followed by a start-first one put two replicas on a node limited to one.
 add_test(NAME sim_updates_order_changes COMMAND skep_sim_updates 868090953862)
