@@ -159,6 +159,12 @@ static __always_inline int to_own_stack(struct __sk_buff* skb) {
  * the node's IP stack, which fragments it. */
 static __noinline int to_container(struct __sk_buff* skb, const struct settings* node,
                                    __be32 address) {
+  /* Conntrack may have summed the packet in software. A redirect leaves that sum stale, and UDP
+   * trusts it. Changing the length is the only way to discard it. */
+  if (!skb->gso_size && bpf_csum_update(skb, 0) >= 0 &&
+      bpf_skb_change_tail(skb, skb->len + 1, 0) == 0 &&
+      bpf_skb_change_tail(skb, skb->len - 1, 0) != 0)
+    return drop;
   if (skb->gso_size || skb->len <= ETH_HLEN + node->bridge_mtu)
     return to_neighbour(node->bridge_index, address);
   struct iphdr* ip = bytes_at(skb, ETH_HLEN, sizeof *ip);
