@@ -74,7 +74,7 @@ std::vector<store::Row<Task>> free_to_place(store::Draft& draft, const model::Se
           {{model::ConditionKind::awaits_dependency, model::wait_message(*service.wait)}}};
       draft.put(std::move(blocked));
     } else if (!orchestrator::may_adopt_spec(service, *task) || !match.outdated(*task)) {
-      // Every task passes here before it starts, with its last spec, whoever has made it.
+      // The check is here because every task is placed before it starts, and has its final spec by then.
       if (const store::Row<Task> writer = orchestrator::writer_before(draft, *task);
           writer && task->desired == model::TaskState::running) {
         Task held = *task;

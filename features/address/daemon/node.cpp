@@ -185,7 +185,7 @@ asio::awaitable<void> announce_addresses(api::Context& context) {
       const Status spoken = address.is_on_lan ? speak(voices, address) : Status();
       if (spoken) return false;
       warn(address.ip.str() + ": " + spoken.error().message);
-      voices.erase({address.ip, address.epoch});  // its interface may have been made anew
+      voices.erase({address.ip, address.epoch});  // its interface may have been recreated
       return spoken.error().kind == ErrorKind::conflict;
     });
     std::erase_if(voices, [&](const auto& one) {
