@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Measures what the gate of `skep.standby.promote-after` costs PostgreSQL, with a client in another container.
 
-The label comes and goes in turn, which restarts nothing. The client only reads, which sends the most packets.
+Two databases run on one node, and one has the label. The client takes short turns with them, because a machine's speed
+drifts by more than the cost. Halfway, the label goes to the other one. The client only reads, which sends the most packets.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -10,35 +11,40 @@ import re
 import statistics
 
 from failover import push_postgres
-from harness import eventually, node1
+from harness import eventually, node1, node2
 from measuring import isolate, machine, start_cluster, wait_until_idle
-from standbys import armed
 
 parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-parser.add_argument("--rounds", type=int, default=15)
-parser.add_argument("--seconds", type=int, default=4, help="of each pgbench")
+parser.add_argument("--rounds", type=int, default=150, help="of each half")
 options = parser.parse_args()
 
 isolate()
 print(machine())
 start_cluster(3)
 push_postgres()
-node1.skep("service create -q --name db --constraint node.role==worker --label skep.standby=1h --label skep.standby.promote-after=10s "
-           "-e POSTGRES_PASSWORD=unused --mount source=db,target=/var/lib/postgresql/data postgres postgres -c hba_file=/etc/hba.conf",
-           timeout_s=None)
-home, _ = armed("db", within_s=300)
-shown = home.inspect(home.container("db"))
-PGBENCH = f"pgbench -U postgres -h {shown['NetworkSettings']['Networks']['bridge']['IPAddress']}"
-client = home.skep("run -d --stop-signal KILL --entrypoint sleep postgres 1d")
-eventually(lambda: home.skep(f"exec {client} {PGBENCH} -i -q") is not None)
+client = node2.skep("run -d -e PGDATABASE=postgres -e PGUSER=postgres --entrypoint sleep postgres 1d")
+addresses, pids = {}, {}
+for name in "one", "two":
+    node1.skep(f"service create -q --name {name} --constraint node.hostname=={node2.name} "
+               f"-e POSTGRES_PASSWORD=unused --label skep.standby=1h --mount source={name},target=/var/lib/postgresql/data "
+               "postgres postgres -c hba_file=/etc/hba.conf", timeout_s=None)
+    node1.skep(f"service update -q --constraint-rm node.hostname=={node2.name} {name}", timeout_s=None)
+    shown = node2.inspect(node2.container(name))
+    addresses[name], pids[name] = shown["NetworkSettings"]["Networks"]["bridge"]["IPAddress"], shown["State"]["Pid"]
+    node2.skep(f"exec {client} sh -c 'until pgbench -h {addresses[name]} -i -q; do sleep 1; done'")
 
 
-def rate(is_gated):
-    node1.skep("service update -d --label-add", f"skep.standby.promote-after={'10s' if is_gated else 'off'}", "db")
-    eventually(lambda: "skep-gate" in home.run(f"nsenter -n -t {shown['State']['Pid']} nft list tables"), is_gated)
+def ratios(gated, plain):
+    for name in gated, plain:
+        node1.skep("service update -d --label-add", f"skep.standby.promote-after={'10s' if name == gated else 'off'}", name)
+        eventually(lambda name=name: "skep-gate" in node2.run(f"nsenter -n -t {pids[name]} nft list tables"), name == gated, within_s=300)
     wait_until_idle()
-    return float(re.search(r"tps = ([\d.]+)", home.skep(f"exec {client} {PGBENCH} -n -S -c 4 -T {options.seconds}"))[1])
+    turns = " ".join([addresses[gated], addresses[plain]] * options.rounds)
+    said = node2.skep(f"exec {client} sh -ec 'for host in {turns}; do pgbench -h $host -n -S -c 4 -t 1000; done'", timeout_s=None)
+    rates = [float(one) for one in re.findall(r"tps = ([\d.]+)", said)]
+    return [with_gate / without for with_gate, without in zip(rates[::2], rates[1::2], strict=True)]
 
 
-ratios = sorted(rate(True) / rate(False) for _ in range(options.rounds))
-print(f"the rate with the gate, compared with none: {statistics.median(ratios):.3f} (median; from {ratios[0]:.3f} to {ratios[-1]:.3f})")
+halves = [statistics.median(ratios("one", "two")), statistics.median(ratios("two", "one"))]
+print(f"the rate with the gate, compared with none (goal 0.97): {statistics.geometric_mean(halves):.3f} "
+      f"(the halves' medians: {halves[0]:.3f} and {halves[1]:.3f})")
