@@ -82,7 +82,7 @@ skep_library(skep_playground
     playground/playground.cpp playground/process.cpp playground/registry.cpp
   LINK skep_model skep_engine_client
   PRIVATE_LINK skep_driver_harness CLI11::CLI11 nlohmann_json::nlohmann_json LibArchive::LibArchive
-    OpenSSL::Crypto Threads::Threads)
+    OpenSSL::Crypto PkgConfig::SKEP_MOUNT Threads::Threads)
 # Tests run this script from the tree. The playground has it as a string.
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS playground/ceph_store.sh)
 file(READ playground/ceph_store.sh script)

@@ -1,5 +1,7 @@
 # The pure decision logic. Folders that are always linked together share a target, which compiles faster.
 link_libraries(fmt::fmt)
+set(Boost_USE_STATIC_LIBS ON)  # a machine needs no Boost
+find_package(Boost 1.81 REQUIRED COMPONENTS url)
 if(SKEP_COVERAGE)
   add_compile_options(-fprofile-instr-generate -fcoverage-mapping)
 endif()
@@ -9,7 +11,7 @@ skep_library(skep_no_feature_rules SOURCES no_features.cpp)
 skep_library(skep_model
   SOURCES
     base/address.cpp base/base64.cpp base/ids.cpp base/printable.cpp base/result.cpp base/text.cpp base/time_text.cpp
-    base/schedule.cpp base/text_file.cpp base/units.cpp base/variables_file.cpp
+    base/schedule.cpp base/text_file.cpp base/units.cpp base/url.cpp base/variables_file.cpp
     templates/functions.cpp templates/syntax.cpp templates/template.cpp templates/value.cpp
     model/objects.cpp model/rollout.cpp model/task_conditions.cpp
     rules/allowed_clients.cpp rules/constraint.cpp rules/docker_paths.cpp rules/features.cpp rules/files.cpp rules/generic_resources.cpp
@@ -17,7 +19,7 @@ skep_library(skep_model
     rules/mounts.cpp rules/network_attachments.cpp rules/networks.cpp rules/platforms.cpp rules/plugins.cpp
     rules/redaction.cpp rules/roles.cpp rules/scopes.cpp rules/service_warnings.cpp rules/serving.cpp rules/system_objects.cpp
     rules/task_templates.cpp rules/ties.cpp rules/validate.cpp rules/volume_steps.cpp
-  LINK skep_feature_level skep_no_feature_rules)
+  LINK skep_feature_level skep_no_feature_rules PRIVATE_LINK Boost::url)
 if(SKEP_CLIENT)
   return()
 endif()

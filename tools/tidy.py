@@ -321,6 +321,9 @@ def check_core_include(path, number, angled, name):
     elif name.startswith("utf8cpp/"):
         if path != "core/base/text_file.cpp":
             report(path, number, f"{name}: use core/base/text_file.hpp")
+    elif name.startswith("boost/url/"):
+        if path != "core/base/url.cpp":
+            report(path, number, f"{name}: use core/base/url.hpp")
     elif angled and name not in CORE_STD and name != "fmt/core.h":
         report(path, number, f"<{name}> in pure code: only standard headers without I/O are allowed")
 

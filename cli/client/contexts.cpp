@@ -3,8 +3,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/client/contexts.hpp"
 
-#include <openssl/sha.h>
-
 #include <algorithm>
 #include <cstdlib>
 #include <filesystem>
@@ -15,6 +13,7 @@
 #include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/json.hpp"
+#include "sdk/os/sha256.hpp"
 
 namespace skep::cli {
 namespace {
@@ -23,10 +22,7 @@ namespace fs = std::filesystem;
 
 // `part` is "meta" or "tls".
 fs::path context_folder(const char* part, const std::string& name) {
-  unsigned char digest[SHA256_DIGEST_LENGTH];
-  SHA256(reinterpret_cast<const unsigned char*>(name.data()), name.size(), digest);
-  return fs::path(docker_config_folder()) / "contexts" / part /
-         model::to_hex(digest, sizeof digest);
+  return fs::path(docker_config_folder()) / "contexts" / part / os::sha256_hex(name);
 }
 
 // A missing file counts as empty.

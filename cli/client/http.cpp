@@ -6,7 +6,6 @@
 #include <unistd.h>
 
 #include <boost/beast/http/basic_parser.hpp>
-#include <cctype>
 #include <nlohmann/json.hpp>
 
 #include "core/base/printable.hpp"
@@ -202,20 +201,6 @@ Status success_of(const Response& response) {
     reason = reason_of_dockerd(message);
   }
   return fail(error_kind_from_http(response.status), std::move(message), reason);
-}
-
-std::string url_escape(std::string_view text) {
-  constexpr std::string_view kHex = "0123456789ABCDEF";
-  std::string out;
-  for (const char c : text) {
-    const unsigned char byte = static_cast<unsigned char>(c);
-    if (std::isalnum(byte) != 0 || c == '-' || c == '_' || c == '.' || c == '~') {
-      out += c;
-    } else {
-      out += {'%', kHex[byte >> 4], kHex[byte & 15]};
-    }
-  }
-  return out;
 }
 
 }  // namespace skep::cli

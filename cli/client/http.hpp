@@ -11,6 +11,8 @@
 
 #include "cli/client/connection.hpp"
 
+#include "core/base/url.hpp"
+
 namespace skep::cli {
 
 enum class Method { get, head, post, put, del };
@@ -85,7 +87,6 @@ class HttpCall {
 // with an ErrorKind derived from the HTTP status.
 Status success_of(const Response& response);
 
-// Percent-encodes all but unreserved characters, for names in paths and query values.
-std::string url_escape(std::string_view text);
+using model::url_escape;
 
 }  // namespace skep::cli

@@ -4,7 +4,6 @@
 
 #include <archive.h>
 #include <archive_entry.h>
-#include <openssl/evp.h>
 
 #include <filesystem>
 #include <nlohmann/json.hpp>
@@ -19,6 +18,7 @@
 #include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/json.hpp"
+#include "sdk/os/sha256.hpp"
 
 namespace skep::cli {
 namespace {
@@ -32,20 +32,6 @@ std::string compression_suffix(std::string_view magic) {
 }
 
 }  // namespace
-
-Sha256::Sha256() : context_(EVP_MD_CTX_new(), &EVP_MD_CTX_free) {
-  EVP_DigestInit(context_.get(), EVP_sha256());
-}
-
-void Sha256::add(std::string_view bytes) {
-  EVP_DigestUpdate(context_.get(), bytes.data(), bytes.size());
-}
-
-std::string Sha256::finish() {
-  unsigned char sum[32];
-  EVP_DigestFinal(context_.get(), sum, nullptr);
-  return model::to_hex(sum, sizeof sum);
-}
 
 Status ZstdWriter::open(int file) {
   archive_.reset(archive_write_new(), &archive_write_free);
@@ -106,7 +92,7 @@ Result<std::string> ImageFiles::add_compressed(const std::function<Result<std::s
 
 Result<std::string> ImageFiles::keep(Descriptor file) {
   Blob blob{std::move(file)};
-  Sha256 hash;
+  os::Sha256 hash;
   for (;;) {
     SKEP_TRY_ASSIGN(const std::string piece,
                     os::read_up_to(blob.file.get(), kBlobPieceBytes, "a temporary file",
@@ -115,7 +101,7 @@ Result<std::string> ImageFiles::keep(Descriptor file) {
     hash.add(piece);
     blob.bytes += piece.size();
   }
-  const std::string digest = "sha256:" + hash.finish();
+  const std::string digest = "sha256:" + hash.hex();
   blobs_.emplace(digest, std::move(blob));
   return digest;
 }

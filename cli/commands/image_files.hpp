@@ -15,21 +15,8 @@
 #include "sdk/os/descriptor.hpp"
 
 struct archive;
-struct evp_md_ctx_st;
 
 namespace skep::cli {
-
-// Computes the SHA-256 of bytes that come in pieces.
-class Sha256 {
- public:
-  Sha256();
-  void add(std::string_view bytes);
-  // The hash as 64 hex digits. Call once.
-  std::string finish();
-
- private:
-  std::shared_ptr<evp_md_ctx_st> context_;
-};
 
 // Compresses bytes into a file with zstd. The same bytes always give the same file.
 class ZstdWriter {

@@ -13,15 +13,14 @@
 #include <unistd.h>
 
 #include <cerrno>
-#include <fstream>
 #include <map>
 #include <optional>
-#include <sstream>
 #include <system_error>
 
 #include "cli/playground/node_config.hpp"
 #include "cli/playground/process.hpp"
 #include "lib/os_error.hpp"
+#include "sdk/os/linux/mounts.hpp"
 #include "sdk/os/process.hpp"
 #include "sdk/os/sockets.hpp"
 
@@ -36,18 +35,11 @@ constexpr size_t kLineBytesMax = 200;
 // Unmounts /run/netns/*, which this node's mount namespace inherited from the host. Otherwise these
 // mounts would keep the network namespace of a deleted node alive.
 Status unmount_namespaces() {
-  std::vector<std::string> points;
-  std::ifstream mounts("/proc/self/mountinfo");
-  for (std::string line; std::getline(mounts, line);) {
-    std::istringstream fields(line);
-    std::string skipped, point;
-    fields >> skipped >> skipped >> skipped >> skipped >> point;
-    if (point.starts_with("/run/netns/")) points.push_back(point);
-  }
-  if (!mounts.eof()) return fail_errno("reading the list of mounts");
+  SKEP_TRY_ASSIGN(const std::vector<std::string> points, os::mounts_below("/run/netns"));
   for (auto point = points.rbegin(); point != points.rend(); ++point) {
     // Ignore a mount that another program has removed meanwhile, or that a later mount hides.
-    if (umount2(point->c_str(), MNT_DETACH) != 0 && errno != ENOENT && errno != EINVAL)
+    if (*point != "/run/netns" && umount2(point->c_str(), MNT_DETACH) != 0 && errno != ENOENT &&
+        errno != EINVAL)
       return fail_errno("unmounting " + *point);
   }
   return {};

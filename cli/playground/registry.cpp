@@ -5,7 +5,6 @@
 #include <archive.h>
 #include <archive_entry.h>
 #include <fmt/core.h>
-#include <openssl/evp.h>
 #include <sys/utsname.h>
 
 #include <algorithm>
@@ -25,6 +24,7 @@
 #include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/linux/namespaces.hpp"
+#include "sdk/os/sha256.hpp"
 
 namespace skep::cli::playground {
 namespace {
@@ -91,15 +91,8 @@ struct Layer {
   std::string diff_digest;  // of the tar archive inside
 };
 
-std::string sha256(std::string_view bytes) {
-  unsigned char digest[EVP_MAX_MD_SIZE];
-  unsigned length = 0;
-  EVP_Digest(bytes.data(), bytes.size(), digest, &length, EVP_sha256(), nullptr);
-  return "sha256:" + model::to_hex(digest, length);
-}
-
 Blob blob_of(std::string bytes) {
-  std::string digest = sha256(bytes);
+  std::string digest = os::sha256_digest(bytes);
   return {.digest = std::move(digest), .bytes = std::move(bytes)};
 }
 
@@ -166,7 +159,7 @@ Result<std::string> gzip(const std::string& bytes) {
 Result<Layer> make_layer(std::vector<Entry> entries) {
   SKEP_TRY_ASSIGN(const std::string archive, tar(std::move(entries)));
   SKEP_TRY_ASSIGN(std::string compressed, gzip(archive));
-  return Layer{.blob = blob_of(std::move(compressed)), .diff_digest = sha256(archive)};
+  return Layer{.blob = blob_of(std::move(compressed)), .diff_digest = os::sha256_digest(archive)};
 }
 
 Result<std::vector<Entry>> base_entries(const std::filesystem::path& busybox) {
@@ -351,9 +344,7 @@ Status push_blob(const EngineClient& client, const std::string& repository, cons
   const std::optional<std::string_view> location = begun.header("Location");
   if (begun.status != 202 || !location) return fail(refused("starting an upload", begun));
   // The upload location is a full URL; we need only its path.
-  std::string path(*location);
-  const size_t scheme = path.find("://");
-  if (scheme != std::string::npos) path.erase(0, path.find('/', scheme + 3));
+  std::string path = model::parse_url(*location, "http").value_or(model::Url()).target;
   path += (path.find('?') == std::string::npos ? "?digest=" : "&digest=") + url_escape(blob.digest);
   options.headers = {{"Content-Type", "application/octet-stream"}};
   SKEP_TRY_ASSIGN(const Response done, client.request(Method::put, path, blob.bytes, options));

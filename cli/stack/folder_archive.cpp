@@ -13,6 +13,7 @@
 #include "cli/commands/image_files.hpp"
 #include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
+#include "sdk/os/sha256.hpp"
 
 namespace skep::cli {
 namespace {
@@ -124,7 +125,7 @@ class LayerWriter {
   Result<std::string> finish() {
     SKEP_TRY(written(archive_write_close(tar_.get())));
     SKEP_TRY(zstd_.close());
-    return "sha256:" + hash_.finish();
+    return "sha256:" + hash_.hex();
   }
 
  private:
@@ -145,7 +146,7 @@ class LayerWriter {
   using Archive = std::unique_ptr<archive, decltype(&archive_write_free)>;
   const uint32_t own_uid_;
   const std::string salt_;
-  Sha256 hash_;
+  os::Sha256 hash_;
   ZstdWriter zstd_;
   Status compressed_;                                      // the outcome of its last write
   Archive tar_{archive_write_new(), &archive_write_free};  // writes to those above when it is freed
@@ -187,7 +188,7 @@ Status add_key(const std::string& name, const ListedFile& file, const std::strin
 Result<FolderContents> read_upload(const compose::Upload& upload, uint32_t own_uid,
                                    LayerWriter* layer, WithKeys with_keys) {
   SKEP_TRY_ASSIGN(const FileList files, list_upload(upload));
-  Sha256 version;
+  os::Sha256 version;
   std::string keys;
   std::vector<std::string> key_names;
   bool has_files = false;
@@ -228,7 +229,7 @@ Result<FolderContents> read_upload(const compose::Upload& upload, uint32_t own_u
     list[name] = {S_ISDIR(file.about.st_mode), size + file.link.size(), hash.value()};
   }
   if (!keys.empty()) keys.append(1024, '\0');  // a tar's end
-  return FolderContents{version.finish().substr(0, kVersionDigits), std::move(keys),
+  return FolderContents{version.hex().substr(0, kVersionDigits), std::move(keys),
                         std::move(key_names), has_files, std::move(list)};
 }
 

@@ -18,6 +18,7 @@
 #include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/json.hpp"
+#include "sdk/os/sha256.hpp"
 
 namespace skep::cli {
 namespace {
@@ -143,7 +144,7 @@ Result<std::vector<EditConflict>> ProjectFolder::examine(const Json& deployed,
   if (deployed_ && !is_refilled()) SKEP_TRY(compare_keys(names, warnings));
   // settle() lacks those keys, so new tasks must bring them.
   if (keeps_keys_ && !order_.take.empty()) name_ = names.unique_name(contents_.version);
-  order_.id = model::upload_id(name_, contents_.keys.empty() ? "" : sha256_of(contents_.keys));
+  order_.id = model::upload_id(name_, contents_.keys.empty() ? "" : os::sha256_hex(contents_.keys));
   order_.part = part();
   if ((is_edited_ || has_edited_keys_) && !homes_answered_)
     return fail(homes_answered_.error().within("can't compare " + upload_.shown +
@@ -319,7 +320,7 @@ Result<MountedFiles> ProjectFolder::provide(const FolderOptions& options, const 
       if (has_upload_key || lines.size() + name.size() < kKeyNamesBytesMax) lines += name + "\n";
     }
     files.secret = project_.name.substr(0, 40) + "_keys-" +
-                   sha256_of(project_.name + upload_.shown).substr(0, 8);
+                   os::sha256_hex(project_.name + upload_.shown).substr(0, 8);
     body["Secrets"].push_back({{"Name", files.secret},
                                {"Labels", {{kKeyNamesLabel, lines}}},
                                {"Data", model::to_base64(contents_.keys)}});

@@ -13,6 +13,7 @@
 #include "core/base/text.hpp"
 #include "core/model/stack.hpp"
 #include "sdk/os/json.hpp"
+#include "sdk/os/sha256.hpp"
 
 namespace skep::cli {
 namespace {
@@ -27,27 +28,22 @@ std::string random_digits(size_t count) {
 }
 
 std::string key_config_name(const std::string& stack) {
-  return stack.substr(0, 40) + "_upload-key-" + sha256_of(stack).substr(0, 6);
+  return stack.substr(0, 40) + "_upload-key-" + os::sha256_hex(stack).substr(0, 6);
 }
 
 // The result is cut short, so nobody can extend it to the hash of a longer text.
 std::string keyed_hash(const std::string& key, const std::string& text) {
-  return sha256_of(key + " " + text).substr(0, kTagDigits);
+  return os::sha256_hex(key + " " + text).substr(0, kTagDigits);
 }
 
 }  // namespace
-
-std::string sha256_of(const std::string& text) {
-  Sha256 hash;
-  hash.add(text);
-  return hash.finish();
-}
 
 // A stack's name need not be valid in an image's name.
 std::string folder_image_prefix(const std::string& stack) {
   std::string word = model::lower_case(stack);
   std::erase_if(word, [](unsigned char c) { return !std::isalnum(c); });
-  return "skep.invalid/" + word + (word.empty() ? "" : "_") + sha256_of(stack).substr(0, 8) + ":";
+  return "skep.invalid/" + word + (word.empty() ? "" : "_") + os::sha256_hex(stack).substr(0, 8) +
+         ":";
 }
 
 Result<UploadNames> UploadNames::of_stack(const Daemon& daemon, const std::string& stack) {

@@ -12,8 +12,6 @@
 
 namespace skep::cli {
 
-// The hash as 64 hex digits.
-std::string sha256_of(const std::string& text);
 // The start of the names of a stack's images.
 std::string folder_image_prefix(const std::string& stack);
 

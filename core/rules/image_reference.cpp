@@ -8,6 +8,7 @@
 #include <algorithm>
 
 #include "core/base/text.hpp"
+#include "core/base/url.hpp"
 
 namespace skep::model {
 namespace {
@@ -165,13 +166,10 @@ std::string without_needless_digest(std::string_view text) {
 }
 
 std::string registry_of_server(std::string_view server_address) {
-  if (const size_t scheme = server_address.find("://"); scheme != std::string_view::npos) {
-    server_address.remove_prefix(scheme + 3);
-  }
-  const std::string_view host = server_address.substr(0, server_address.find('/'));
+  const std::string host = parse_url(server_address, "https").value_or(Url()).server;
   const bool is_hub = host == "index.docker.io" || host == "registry-1.docker.io" ||
                       host == "registry.hub.docker.com";
-  return std::string(is_hub ? kDefaultDomain : host);
+  return is_hub ? std::string(kDefaultDomain) : host;
 }
 
 }  // namespace skep::model

@@ -8,6 +8,7 @@
 
 #include "core/base/text.hpp"
 #include "core/base/units.hpp"
+#include "core/base/url.hpp"
 #include "core/templates/template.hpp"
 
 namespace skep::model {
@@ -85,29 +86,22 @@ Status read_server_address(OptionText text, LogSettings& settings) {
   const Status wrong =
       is_not(is_syslog ? "udp://HOST[:PORT], tcp://..., tcp+tls://... or unix://PATH"
                        : "HOST[:PORT], tcp://..., tls://... or unix://PATH");
-  const size_t mark = text.find("://");
-  if (mark == text.npos && is_syslog) return wrong;
-  const std::string scheme = mark == text.npos ? "tcp" : text.substr(0, mark);
-  std::string rest = text.substr(mark == text.npos ? 0 : mark + 3);
+  const std::optional<Url> url = parse_url(text, is_syslog ? "" : "tcp");
+  if (!url || url->has_login || url->port == 0) return wrong;
+  const std::string& scheme = url->scheme;
   if (scheme == "unix" || (scheme == "unixgram" && is_syslog)) {
     server.transport = "unix";
-    server.host = rest;
+    server.host = url->server + url->target;
     server.port = 0;
-    return rest.starts_with('/') && rest.size() <= kSocketPathMax ? Status() : wrong;
+    return server.host.starts_with('/') && server.host.size() <= kSocketPathMax ? Status() : wrong;
   }
   const bool is_tls = scheme == (is_syslog ? "tcp+tls" : "tls");
   if (!is_tls && scheme != "tcp" && !(scheme == "udp" && is_syslog)) return wrong;
   server.transport = is_tls ? "tls" : scheme;
   if (scheme == "udp") server.reconnect_ms = kDatagramLookupMs;
-  server.port = is_syslog ? kSyslogPort : kFluentdPort;
-  if (const size_t colon = rest.rfind(':'); colon != rest.npos && !rest.ends_with(']')) {
-    if (!read_number(rest.substr(colon + 1), 65535, server.port) || server.port == 0) return wrong;
-    rest.resize(colon);
-  }
-  const bool in_brackets = rest.starts_with('[') && rest.ends_with(']');
-  if (in_brackets) rest = rest.substr(1, rest.size() - 2);
-  server.host = rest.empty() ? "127.0.0.1" : rest;
-  return rest.find_first_of(in_brackets ? "/ []" : "/ []:") == rest.npos ? Status() : wrong;
+  server.port = url->port.value_or(is_syslog ? kSyslogPort : kFluentdPort);
+  server.host = url->host.empty() ? "127.0.0.1" : url->host;
+  return url->target.empty() && server.host.find(' ') == server.host.npos ? Status() : wrong;
 }
 
 Status read_log_mode(OptionText text, LogSettings& settings) {

@@ -35,7 +35,7 @@ skep_library(skep_agent
   LINK skep_async skep_model skep_endpoints skep_probes skep_health skep_images skep_netcheck skep_ports skep_drivers
     skep_volume_queues Boost::headers Threads::Threads
   PRIVATE_LINK skep_allocator skep_base skep_codec OpenSSL::Crypto nlohmann_json::nlohmann_json skep_sqlite skep_storage skep_transport
-    ZLIB::ZLIB ${SKEP_RE2})
+    PkgConfig::SKEP_MOUNT ZLIB::ZLIB ${SKEP_RE2})
 target_compile_definitions(skep_agent PRIVATE SKEP_VERSION="${SKEP_VERSION}")
 
 add_subdirectory(session)

@@ -23,6 +23,7 @@
 #include "daemon/drivers/balancer_driver.hpp"
 #include "sdk/os/descriptor.hpp"
 #include "sdk/os/files.hpp"
+#include "sdk/os/sha256.hpp"
 
 // Lists the fields of a struct that are stored as JSON. A field that a row lacks gets its default.
 // An enum is stored as its number, unless it has a list of names.
@@ -515,7 +516,7 @@ Status AgentDb::put_volume_driver(const std::string& name) {
 // Returns the first line of a row's backup file. The checksum covers the format version, so a file
 // in another format counts as damaged instead of being misread. These files have no marks.
 static std::string checksum_line(const std::string& id, const std::string& row) {
-  return sha256_hex(std::to_string(kUnmarkedFormat) + id + row) + "\n";
+  return os::sha256_hex(std::to_string(kUnmarkedFormat) + id + row) + "\n";
 }
 
 Result<std::map<std::string, std::string>> RowCopies::load() const {

@@ -2,13 +2,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/identity_text.hpp"
 
-#include <openssl/evp.h>
 #include <openssl/rand.h>
 
 #include <fmt/core.h>
 #include <array>
 
 #include "core/base/text.hpp"
+#include "sdk/os/sha256.hpp"
 
 namespace skep::agent {
 namespace {
@@ -25,17 +25,8 @@ std::string with_early_letter(std::string id) {
 
 }  // namespace
 
-std::string sha256_hex(std::string_view text) {
-  std::array<unsigned char, EVP_MAX_MD_SIZE> digest{};
-  unsigned int size = 0;
-  const int done =
-      EVP_Digest(text.data(), text.size(), digest.data(), &size, EVP_sha256(), nullptr);
-  SKEP_ASSERT(done == 1 && size == kDigestBytes, "SHA-256 is built into the library");
-  return model::to_hex(digest.data(), kDigestBytes);
-}
-
 std::string container_id_of(model::TaskId task) {
-  return with_early_letter(sha256_hex(task.str()));
+  return with_early_letter(os::sha256_hex(task.str()));
 }
 
 Result<std::string> random_hex_id() {

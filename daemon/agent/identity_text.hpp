@@ -14,9 +14,6 @@
 
 namespace skep::agent {
 
-// SHA-256 of `text` as 64 lower-case hex digits.
-std::string sha256_hex(std::string_view text);
-
 std::string container_id_of(model::TaskId task);
 
 // Identifies a container's network namespace with its endpoints and ports (see sandbox.hpp). It

@@ -29,6 +29,6 @@ skep_library(skep_api
     ${SKEP_RE2} skep_page_files skep_async skep_base skep_no_daemon_features)
 
 add_executable(skep-socket socket/keeper.cpp)
-target_link_libraries(skep-socket PRIVATE skep_base)
+target_link_libraries(skep-socket PRIVATE skep_base PkgConfig::SKEP_MOUNT)
 target_link_options(skep-socket PRIVATE -Wl,--as-needed)
 skep_warnings(skep-socket)

@@ -11,6 +11,7 @@
 #include "daemon/image_store/image_folders.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 #include "sdk/os/json.hpp"
+#include "sdk/os/sha256.hpp"
 
 namespace skep::image_store {
 namespace {
@@ -44,7 +45,7 @@ asio::awaitable<Result<std::unique_ptr<transport::RpcClient>>> dial_manager(
 
 Result<std::vector<drivers::Blob>> blobs_of_manifest(const std::string& text,
                                                      const std::string& digest) {
-  BlobHash hash;
+  os::Sha256 hash;
   hash.add(text);
   if (hash.digest() != digest) return fail(ErrorKind::invalid, "blob " + digest + " is damaged");
   std::vector<drivers::Blob> blobs;
@@ -75,7 +76,7 @@ Status set_digest(model::StoredImage& image) {
                                                 {"platform", platform}});
   }
   const std::string text = index.dump();
-  BlobHash hash;
+  os::Sha256 hash;
   hash.add(text);
   const bool single = image.platforms.size() == 1;
   image.digest = single ? image.platforms[0].digest : hash.digest();

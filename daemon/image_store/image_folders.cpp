@@ -3,14 +3,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/image_store/image_folders.hpp"
 
-#include <openssl/evp.h>
 #include <unistd.h>
 
-#include <array>
 #include <filesystem>
 #include <set>
 
 #include "core/base/text.hpp"
+#include "sdk/os/sha256.hpp"
 
 namespace skep::image_store {
 namespace {
@@ -32,28 +31,12 @@ Result<std::string> digits_of(const std::string& digest) {
 
 }  // namespace
 
-BlobHash::BlobHash() : context_(EVP_MD_CTX_new(), &EVP_MD_CTX_free) {
-  const int done =
-      EVP_DigestInit_ex(static_cast<EVP_MD_CTX*>(context_.get()), EVP_sha256(), nullptr);
-  SKEP_ASSERT(done == 1, "SHA-256 is built into the library");
-}
-
-void BlobHash::add(std::string_view bytes) {
-  EVP_DigestUpdate(static_cast<EVP_MD_CTX*>(context_.get()), bytes.data(), bytes.size());
-}
-
-std::string BlobHash::digest() {
-  std::array<unsigned char, 32> bytes{};
-  EVP_DigestFinal_ex(static_cast<EVP_MD_CTX*>(context_.get()), bytes.data(), nullptr);
-  return std::string(kDigestPrefix) + model::to_hex(bytes.data(), bytes.size());
-}
-
 // A blob that is being written.
 struct ImageFolders::Output {
   std::string path;
   std::unique_ptr<storage::File> file;
   uint64_t size = 0;
-  BlobHash hash;
+  os::Sha256 hash;
   Status written;
 };
 
@@ -143,7 +126,7 @@ ImageFolders::Reply<bool> ImageFolders::find(std::string image, std::string blob
   };
   SKEP_CO_TRY(co_await disk_.run(look));
   if (check == Check::name) co_return true;
-  BlobHash hash;
+  os::Sha256 hash;
   for (uint64_t offset = 0;; offset += kPieceBytes) {
     const Result<std::string> piece = co_await read(image, blob, offset);
     if (!piece) co_return false;  // the error may be temporary, and this may be the only copy

@@ -21,18 +21,6 @@
 
 namespace skep::image_store {
 
-// Computes a digest of the form "sha256:HEX".
-class BlobHash {
- public:
-  BlobHash();
-  void add(std::string_view bytes);
-  // Finishes the hash of all added bytes, and returns it as "sha256:HEX". Call only once.
-  std::string digest();
-
- private:
-  std::shared_ptr<void> context_;  // OpenSSL's
-};
-
 class ImageFolders {
  public:
   template <class T>

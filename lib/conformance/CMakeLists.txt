@@ -6,7 +6,7 @@ find_package(nlohmann_json REQUIRED)
 skep_library(skep_driver_harness
   SOURCES child.cpp driver.cpp engine.cpp namespaces.cpp outcome.cpp plugin.cpp process_engine.cpp run.cpp
   LINK skep_plugin_host_lib skep_elf_facts skep_json_schema nlohmann_json::nlohmann_json fmt::fmt
-    ${CMAKE_DL_LIBS})
+    PkgConfig::SKEP_MOUNT ${CMAKE_DL_LIBS})
 
 skep_library(skep_conformance
   SOURCES

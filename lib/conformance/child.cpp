@@ -28,6 +28,8 @@
 #include <system_error>
 
 #include "lib/conformance/engine.hpp"
+#include "lib/os_error.hpp"
+#include "sdk/os/linux/mounts.hpp"
 
 namespace skep::conformance {
 namespace {
@@ -133,20 +135,6 @@ void take_away(const std::string& scratch) {
   std::filesystem::remove(scratch + ".result", ignored);
 }
 
-std::string unescaped(std::string_view field) {  // \040 and the like, as in mountinfo
-  std::string text;
-  for (size_t i = 0; i < field.size(); ++i) {
-    if (field[i] == '\\' && i + 3 < field.size()) {
-      text += static_cast<char>((field[i + 1] - '0') * 64 + (field[i + 2] - '0') * 8 +
-                                (field[i + 3] - '0'));
-      i += 3;
-    } else {
-      text += field[i];
-    }
-  }
-  return text;
-}
-
 Ended in_child(const Plugin& plugin, const Case& about, const std::string& scratch) {
   const std::string result = scratch + ".result";
   if (plugin.crumb) plugin.crumb->write("");
@@ -188,21 +176,7 @@ Ended in_child(const Plugin& plugin, const Case& about, const std::string& scrat
 }  // namespace
 
 Result<std::vector<std::string>> mounts_below(const std::string& folder) {
-  std::vector<std::string> found;
-  std::ifstream table("/proc/self/mountinfo");
-  // Every process has a root mount, so an empty table is invalid.
-  bool any = false;
-  for (std::string line; std::getline(table, line); any = true) {
-    std::istringstream words(line);
-    std::string word;
-    for (int i = 0; i < 5; ++i) words >> word;
-    const std::string point = unescaped(word);
-    if (point == folder || point.starts_with(folder + "/")) found.push_back(point);
-  }
-  if (!any || !table.eof()) {
-    return fail(ErrorKind::internal, "/proc/self/mountinfo, the list of mounts, can't be read");
-  }
-  return found;
+  return or_error(ErrorKind::internal, os::mounts_below(folder));
 }
 
 Crumb::Crumb() {

@@ -6,7 +6,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "lib/host/note.hpp"
 
-#include <openssl/evp.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -16,9 +15,9 @@
 #include <cerrno>
 #include <cstring>
 #include <map>
-#include <memory>
 #include <utility>
 
+#include "sdk/os/sha256.hpp"
 #include "sdk/os/text.hpp"
 #include "skep/abi.h"
 
@@ -188,11 +187,7 @@ Result<PluginIdentity> read_note_for(uint16_t machine, int descriptor, const std
 }  // namespace
 
 Result<std::string> sha256_of(int descriptor) {
-  const std::unique_ptr<EVP_MD_CTX, void (*)(EVP_MD_CTX*)> digest(EVP_MD_CTX_new(),
-                                                                  EVP_MD_CTX_free);
-  if (!digest || EVP_DigestInit_ex(digest.get(), EVP_sha256(), nullptr) != 1) {
-    return fail(ErrorKind::internal, "SHA-256 is not available in OpenSSL");
-  }
+  os::Sha256 hash;
   std::array<char, 65536> buffer{};
   uint64_t offset = 0;
   for (;;) {
@@ -203,17 +198,10 @@ Result<std::string> sha256_of(int descriptor) {
     if (count < 0)
       return fail(ErrorKind::internal,
                   std::string("a plugin can't be read: ") + std::strerror(errno));
-    EVP_DigestUpdate(digest.get(), buffer.data(), static_cast<size_t>(count));
+    hash.add({buffer.data(), static_cast<size_t>(count)});
     offset += static_cast<uint64_t>(count);
   }
-  std::array<unsigned char, EVP_MAX_MD_SIZE> value{};
-  unsigned int length = 0;
-  if (EVP_DigestFinal_ex(digest.get(), value.data(), &length) != 1) {
-    return fail(ErrorKind::internal, "SHA-256 failed in OpenSSL");
-  }
-  std::string text;
-  for (unsigned int i = 0; i < length; ++i) text += fmt::format("{:02x}", value[i]);
-  return text;
+  return hash.hex();
 }
 
 Result<PluginIdentity> read_note(const CheckedFile& file) {

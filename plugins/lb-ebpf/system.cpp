@@ -9,6 +9,7 @@
 #include <array>
 #include <system_error>
 
+#include "sdk/net/cidr.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/linux/namespaces.hpp"
 #include "skep/cpp/driver.hpp"
@@ -29,11 +30,8 @@ void write_number(const std::string& path, uint32_t number) {
 }
 
 uint32_t ipv4_address(const std::string& text) {
-  in_addr address = {};
-  if (inet_pton(AF_INET, text.substr(0, text.find('/')).c_str(), &address) != 1) {
-    throw sdk::Failure(SKEP_E_INVALID, "\"" + text + "\" is not an IPv4 address");
-  }
-  return address.s_addr;
+  if (const auto address = os::ipv4_of(text)) return htonl(*address);
+  throw sdk::Failure(SKEP_E_INVALID, "\"" + text + "\" is not an IPv4 address");
 }
 
 uint32_t Range::mask() const {
@@ -41,8 +39,7 @@ uint32_t Range::mask() const {
 }
 
 Range ipv4_range(const std::string& cidr) {
-  Range range = {ipv4_address(cidr),
-                 static_cast<uint32_t>(std::stoi(cidr.substr(cidr.find('/') + 1)))};
+  Range range = {ipv4_address(cidr), os::prefix_of(cidr).value()};
   range.address &= range.mask();
   return range;
 }

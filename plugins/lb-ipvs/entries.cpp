@@ -4,6 +4,7 @@
 #include "entries.hpp"
 
 #include "ingress.hpp"
+#include "sdk/net/cidr.hpp"
 #include "skep/cpp/network.hpp"
 
 namespace skep::lb_ipvs {
@@ -32,10 +33,9 @@ std::string port_key(const sdk::LbPort& port, int64_t number) {
 
 // The first and last address of a network. The SDK has checked the form of `cidr`.
 std::pair<uint32_t, uint32_t> range_of(const std::string& cidr) {
-  const size_t slash = cidr.find('/');
-  const std::optional<uint32_t> number = sdk::Ipv4Subnet::number_of(cidr.substr(0, slash));
+  const std::optional<uint32_t> number = os::ipv4_of(cidr);
   refuse_if(!number, "the network " + cidr);
-  const uint32_t mask = mask_of(std::stoi(cidr.substr(slash + 1)));
+  const uint32_t mask = mask_of(static_cast<int>(os::prefix_of(cidr).value()));
   return {*number & mask, *number | ~mask};
 }
 

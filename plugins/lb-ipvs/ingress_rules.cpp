@@ -12,6 +12,7 @@
 
 #include "admission.hpp"
 #include "ingress.hpp"
+#include "sdk/net/cidr.hpp"
 #include "sdk/net/firewall_tags.hpp"
 #include "sdk/net/libnl.hpp"
 #include "sdk/net/netlink.hpp"
@@ -321,7 +322,7 @@ uint32_t udp_port_of(const std::string& device) {
 
 Tables ingress_tables(const sdk::IngressTunnel& ingress_tunnel, const sdk::LbEndpoint& bridge) {
   const std::string& cidr = bridge.addresses.at(0);
-  const std::string gateway = cidr.substr(0, cidr.find('/'));
+  const std::string gateway = os::without_prefix(cidr);
   const int prefix = std::stoi(cidr.substr(gateway.size() + 1));
   const uint32_t mask = mask_of(prefix);
   const sdk::Ipv4Subnet subnet = {sdk::Ipv4Subnet::number_of(gateway).value() & mask, prefix};

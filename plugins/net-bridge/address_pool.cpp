@@ -5,6 +5,7 @@
 #include <array>
 #include <cstdio>
 
+#include "sdk/net/cidr.hpp"
 #include "sdk/os/text.hpp"
 #include "skep/cpp/network.hpp"
 
@@ -15,10 +16,8 @@ std::string to_text(uint32_t address) {
 }
 
 std::optional<Subnet> parse_subnet(std::string_view text) {
-  const size_t slash = text.find('/');
-  if (slash == std::string_view::npos) return std::nullopt;
-  const auto address = sdk::Ipv4Subnet::number_of(std::string(text.substr(0, slash)));
-  const uint32_t prefix = os::parse_number<uint32_t>(text.substr(slash + 1)).value_or(0);
+  const std::optional<uint32_t> address = os::ipv4_of(text);
+  const uint32_t prefix = os::prefix_of(text).value_or(0);
   if (!address || prefix < 8 || prefix > 30) return std::nullopt;
   return Subnet{*address & ~(UINT32_MAX >> prefix), prefix};
 }

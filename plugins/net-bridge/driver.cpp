@@ -39,6 +39,7 @@
 #include "host_firewalls.hpp"
 #include "networks.hpp"
 #include "rollback.hpp"
+#include "sdk/net/cidr.hpp"
 #include "sdk/net/sysctl.hpp"
 #include "sdk/net/veth_pairs.hpp"
 #include "skep/cpp/network.hpp"
@@ -162,7 +163,7 @@ Subnet checked_subnet(const std::string& text) {
 }
 
 uint32_t checked_address(const std::string& text, const char* field) {
-  const auto address = sdk::Ipv4Subnet::number_of(text.substr(0, text.find('/')));
+  const auto address = os::ipv4_of(text);
   if (!address) {
     throw Failure(SKEP_E_INVALID, std::string(field) + ": \"" + text + "\" is not an IPv4 address");
   }
@@ -563,8 +564,7 @@ json BridgeDriver::check(const json& request) {
     net::LinkSpec bridge = bridge_spec(network);
     for (const net::VethPair& pair : pairs) {
       const std::string& address = pair.interface.address;
-      if (!address.empty())
-        bridge.neighbours[address.substr(0, address.find('/'))] = pair.interface.mac;
+      if (!address.empty()) bridge.neighbours[os::without_prefix(address)] = pair.interface.mac;
     }
     links.compare(bridge, "bridge " + network.device, found);
     for (const net::VethPair& pair : pairs) net::compare_pair(links, pair, found);

@@ -17,6 +17,7 @@
 
 #include "arp.hpp"
 #include "network.hpp"
+#include "sdk/net/cidr.hpp"
 #include "sdk/net/drift.hpp"
 #include "sdk/net/namespace_file.hpp"
 #include "sdk/os/files.hpp"
@@ -50,10 +51,6 @@ constexpr const char* kConfigSchema = R"({
                    "description": "folder with a file NAME.conflist for each further driver"}
   }
 })";
-
-std::string without_prefix(const std::string& address) {
-  return address.substr(0, address.find('/'));
-}
 
 template <class Entry>
 Entry entry_of(const std::map<std::string, Entry>& table, const std::string& id) {
@@ -314,10 +311,10 @@ class CniDriver final : public sdk::NetworkDriver {
   void complete(const Network& network, Endpoint& endpoint) const {
     const Ipv4Subnet subnet = Ipv4Subnet::read(network.subnet, "subnet");
     uint32_t address =
-        Ipv4Subnet::number_of(without_prefix(endpoint.address)).value_or(subnet.first);
+        Ipv4Subnet::number_of(os::without_prefix(endpoint.address)).value_or(subnet.first);
     if (endpoint.address.empty()) {
       std::set<std::string> taken = {network.gateway};
-      for (const auto& [id, other] : endpoints_) taken.insert(without_prefix(other.address));
+      for (const auto& [id, other] : endpoints_) taken.insert(os::without_prefix(other.address));
       while (taken.contains(Ipv4Subnet::text_of(++address))) continue;
       if (!subnet.is_host(address))
         throw Failure(SKEP_E_EXHAUSTED, "no address is left in " + network.subnet +
@@ -354,10 +351,10 @@ class CniDriver final : public sdk::NetworkDriver {
   // don't reach local containers.
   void save(const Attachment& attachment) {
     const std::scoped_lock lock(mutex_);
-    const std::string address = without_prefix(attachment.address);
+    const std::string address = os::without_prefix(attachment.address);
     for (const auto& [id, other] : attachments_) {
       if (id != attachment.endpoint && other.lan == attachment.lan &&
-          without_prefix(other.address) == address && os::is_namespace(other.netns))
+          os::without_prefix(other.address) == address && os::is_namespace(other.netns))
         throw Failure(SKEP_E_BUSY,
                       "address " + address +
                           " is in use by a container on this node; choose another address");
@@ -399,7 +396,7 @@ class CniDriver final : public sdk::NetworkDriver {
                     "the container already has an interface " + attachment.interface);
     if (const std::scoped_lock lock(mutex_); !network.parent.empty())
       prepare_parent(network, group_);
-    const std::string address = without_prefix(endpoint.address);
+    const std::string address = os::without_prefix(endpoint.address);
     const std::optional<net::LinkInfo> lan = working_link(attachment.lan);
     const auto add = [&] {
       save(attachment);
@@ -435,7 +432,7 @@ class CniDriver final : public sdk::NetworkDriver {
       net::Netlink(net::NamespaceFile(attachment.netns).descriptor())
           .remove_link(attachment.interface);
     if (const auto lan = working_link(attachment.lan))
-      release_address(*lan, without_prefix(attachment.address));
+      release_address(*lan, os::without_prefix(attachment.address));
     std::filesystem::remove(file_of(endpoint));
     lock.lock();
     attachments_.erase(endpoint);

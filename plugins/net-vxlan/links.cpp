@@ -7,6 +7,7 @@
 #include <netlink/route/link/vxlan.h>
 #include <netlink/route/neighbour.h>
 
+#include "sdk/net/cidr.hpp"
 #include "sdk/net/libnl.hpp"
 #include "sdk/net/static_entries.hpp"
 
@@ -25,7 +26,7 @@ void each_address(net::Netlink& netlink, Visit visit) {
     net::consume<rtnl_addr>(list, [&](rtnl_addr* address) {
       if (rtnl_addr_get_family(address) != AF_INET) return;
       const std::string text = net::text_of(rtnl_addr_get_local(address));
-      visit(rtnl_addr_get_ifindex(address), text.substr(0, text.find('/')),
+      visit(rtnl_addr_get_ifindex(address), os::without_prefix(text),
             rtnl_addr_get_prefixlen(address));
     });
   });

@@ -5,6 +5,7 @@
 
 #include <netinet/ether.h>
 
+#include "sdk/net/cidr.hpp"
 #include "sdk/os/text.hpp"
 
 namespace skep::net_vxlan {
@@ -20,7 +21,7 @@ constexpr int64_t kMtuMax = 65535 - kTunnelOverheadBytes;
 constexpr Ipv4Subnet kInnerSubnet = {0xf1000000, 16};
 
 uint32_t host_of(const Ipv4Subnet& subnet, const std::string& text, const std::string& field) {
-  const std::optional<uint32_t> address = Ipv4Subnet::number_of(text.substr(0, text.find('/')));
+  const std::optional<uint32_t> address = os::ipv4_of(text);
   if (address && subnet.is_host(*address)) return *address;
   throw Failure(SKEP_E_INVALID, "\"" + field + "\" must be a host's address in " + subnet.text());
 }
@@ -53,8 +54,7 @@ std::vector<SubnetSettings> NetworkSettings::subnets() const {
 }
 
 SubnetSettings NetworkSettings::subnet_with(const std::string& address) const {
-  const std::optional<uint32_t> number =
-      Ipv4Subnet::number_of(address.substr(0, address.find('/')));
+  const std::optional<uint32_t> number = os::ipv4_of(address);
   for (const SubnetSettings& one : subnets()) {
     if (number && one.subnet.is_host(*number)) return one;
   }

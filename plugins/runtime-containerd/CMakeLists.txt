@@ -12,6 +12,7 @@ if(NOT SKEP_GRPC)
   set(SKEP_GRPC ${libraries} CACHE INTERNAL "the linker's arguments for gRPC")
 endif()
 pkg_check_modules(SKEP_CRYPTO REQUIRED IMPORTED_TARGET libcrypto)
+pkg_check_modules(SKEP_MOUNT REQUIRED IMPORTED_TARGET mount)
 find_package(CURL 7.85 REQUIRED)  # thread-safe initialisation, curl_easy_header, CURLOPT_PROTOCOLS_STR
 find_package(LibArchive REQUIRED)
 find_library(SKEP_YAML yaml REQUIRED)
@@ -84,7 +85,7 @@ skep_add_plugin(runtime-containerd
 skep_warnings(runtime-containerd)
 target_include_directories(runtime-containerd PRIVATE ${CMAKE_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/..)
 target_link_libraries(runtime-containerd PRIVATE skep_containerd_messages ${SKEP_GRPC}
-  PkgConfig::SKEP_CRYPTO CURL::libcurl LibArchive::LibArchive ${SKEP_YAML} Threads::Threads ${CMAKE_DL_LIBS})
+  PkgConfig::SKEP_CRYPTO PkgConfig::SKEP_MOUNT CURL::libcurl LibArchive::LibArchive ${SKEP_YAML} Threads::Threads ${CMAKE_DL_LIBS})
 
 # One instance runs for each container's lifetime, so it is a static C program of a few hundred KiB.
 add_executable(skep-log skep_log/main.c skep_log/attach.c skep_log/children.c skep_log/line.c skep_log/sink.c)

@@ -13,11 +13,10 @@
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
-#include <fstream>
-#include <sstream>
 #include <system_error>
 
 #include "sdk/os/descriptor.hpp"
+#include "sdk/os/linux/mounts.hpp"
 
 namespace skep::containerd {
 
@@ -40,19 +39,13 @@ void check_propagation(const std::string& source, const std::string& propagation
   if (statx(AT_FDCWD, source.c_str(), 0, STATX_MNT_ID, &about) != 0) {
     throw source_failed(SKEP_E_PRECONDITION, source);
   }
-  std::ifstream table("/proc/self/mountinfo");
-  for (std::string line; std::getline(table, line);) {
-    if (!line.starts_with(std::to_string(about.stx_mnt_id) + " ")) continue;
-    std::istringstream fields(line);
-    std::string word, point;
-    fields >> word >> word >> word >> word >> point;
-    while (fields >> word && word != "-") {
-      if (word.starts_with("shared:") || (!shared && word.starts_with("master:"))) return;
-    }
+  for (const os::Mount& one : os::must(os::mounts_of())) {
+    if (static_cast<uint64_t>(one.id) != about.stx_mnt_id) continue;
+    if ((one.propagation & (shared ? MS_SHARED : MS_SHARED | MS_SLAVE)) != 0) return;
     throw Failure(SKEP_E_PRECONDITION, "the propagation " + propagation + " of " + source +
                                            " needs a " + (shared ? "shared" : "shared or slave") +
-                                           " mount on the node: run `mount --make-shared " + point +
-                                           "`");
+                                           " mount on the node: run `mount --make-shared " +
+                                           one.point + "`");
   }
   throw Failure(SKEP_E_PRECONDITION, "the mount of " + source + " is not in the kernel's table");
 }

@@ -14,7 +14,6 @@
 #include <cerrno>
 #include <chrono>
 #include <set>
-#include <sstream>
 #include <system_error>
 #include <thread>
 
@@ -30,6 +29,7 @@
 #include "runtime-containerd/text.hpp"
 #include "runtime-containerd/user.hpp"
 #include "sdk/os/files.hpp"
+#include "sdk/os/linux/mounts.hpp"
 #include "sdk/os/linux/systemd.hpp"
 #include "shim.pb.h"
 
@@ -124,9 +124,8 @@ std::string stray_proc_mount(const json& spec, uint32_t pid) {
     if (path == "/proc/" && mount.at("type") == "bind") return "";  // it has the node's own mounts
     expected.insert(path);
   }
-  std::istringstream table(os::must(os::read_file("/proc/" + std::to_string(pid) + "/mountinfo")));
-  for (std::string skipped, path; table >> skipped >> skipped >> skipped >> skipped >> path;) {
-    std::getline(table, skipped);
+  for (const os::Mount& one : os::must(os::mounts_of("/proc/" + std::to_string(pid)))) {
+    std::string path = one.point;
     if (path != "/proc" && !path.starts_with("/proc/")) continue;
     if (path.ends_with("/net/dev")) path = "/proc/net/dev";  // /proc/net is a symlink
     if (expected.extract(path + "/").empty()) return path;

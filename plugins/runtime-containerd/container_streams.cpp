@@ -21,6 +21,7 @@
 #include "runtime-containerd/child.hpp"
 #include "runtime-containerd/containers.hpp"
 #include "runtime-containerd/text.hpp"
+#include "sdk/os/urls.hpp"
 
 namespace skep::containerd {
 
@@ -87,9 +88,11 @@ Containers::Streams Containers::open_streams(const json& request) const {
     streams.writers = start_logger(arguments, {streams.out, streams.err});
     return streams;
   }
-  streams.out = "binary://" + url_encoded(config_.log_program.string());
+  streams.out = "binary://";
+  for (const auto& part : config_.log_program.relative_path())
+    streams.out += "/" + os::url_escape(part);
   for (size_t i = 0; i < arguments.size(); i += 2) {
-    streams.out += (i == 0 ? "?" : "&") + arguments[i] + "=" + url_encoded(arguments[i + 1]);
+    streams.out += (i == 0 ? "?" : "&") + arguments[i] + "=" + os::url_escape(arguments[i + 1]);
   }
   if (!tty) streams.err = streams.out;
   return streams;

@@ -7,6 +7,7 @@
 #include "github.com/containerd/containerd/api/services/images/v1/images.pb.h"
 #include "runtime-containerd/image_documents.hpp"
 #include "runtime-containerd/text.hpp"
+#include "sdk/os/sha256.hpp"
 
 namespace skep::containerd {
 
@@ -39,7 +40,7 @@ Blob blob_of(const sdk::json& descriptor) {
 }  // namespace
 
 std::string chain_id(const std::string& parent, const std::string& diff_id) {
-  return parent.empty() ? diff_id : sha256_digest(parent + " " + diff_id);
+  return parent.empty() ? diff_id : os::sha256_digest(parent + " " + diff_id);
 }
 
 void check_complete(Rpc& rpc, const ImageFacts& image) {
@@ -68,7 +69,7 @@ std::string ImageStore::read_content(const std::string& digest) {
       document += part.data();
     }
   });
-  if (sha256_digest(document) != digest) {
+  if (os::sha256_digest(document) != digest) {
     throw sdk::Failure(SKEP_E_INVALID, "content " + digest + " is damaged or too long");
   }
   return document;
@@ -97,7 +98,7 @@ ImageFactsPtr ImageStore::load(const std::string& target_digest) {
     }
     const std::string bytes = read_first_present(digests);
     manifest = parse_document(bytes);
-    facts->manifest = {sha256_digest(bytes), static_cast<int64_t>(bytes.size()),
+    facts->manifest = {os::sha256_digest(bytes), static_cast<int64_t>(bytes.size()),
                        manifest.value("mediaType", kOciManifestType)};
     if (!manifest.contains("config")) digests = own_manifests(manifest);
   }

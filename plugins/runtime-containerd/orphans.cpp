@@ -21,6 +21,7 @@
 
 #include "runtime-containerd/text.hpp"
 #include "sdk/os/backoff.hpp"
+#include "sdk/os/sha256.hpp"
 #include "sdk/os/text.hpp"
 #include "skep/cpp/driver.hpp"
 
@@ -129,7 +130,7 @@ void remove_bundle(const fs::path& bundle) {
 // The path of the socket of a container's shim. Its name is a hash of containerd's socket address,
 // the containerd namespace and the container's id.
 fs::path socket_of(const std::string& id, const Config& config) {
-  const std::string digest = sha256_digest(config.address + "/" + config.space + "/" + id);
+  const std::string digest = os::sha256_digest(config.address + "/" + config.space + "/" + id);
   return fs::path("/run/containerd/s") / digest.substr(digest.find(':') + 1);
 }
 

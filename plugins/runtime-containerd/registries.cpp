@@ -8,6 +8,7 @@
 #include "runtime-containerd/text.hpp"
 #include "sdk/os/json.hpp"
 #include "sdk/os/text.hpp"
+#include "sdk/os/urls.hpp"
 
 namespace skep::containerd {
 
@@ -101,7 +102,7 @@ void Registries::resolve(PendingCallPtr held) {
                           // it which one we want.
                           return manifests_.describe(
                               client, repository, reference.substr(end + 1),
-                              host.is_mirror ? "?ns=" + url_encoded(registry) : "");
+                              host.is_mirror ? "?ns=" + os::url_escape(registry) : "");
                         });
   });
 }
@@ -150,7 +151,7 @@ void Registries::push(PendingCallPtr held) {
 std::vector<RegistryHost> Registries::own_hosts_of(const std::string& registry) {
   std::vector<RegistryHost> hosts = hosts_of(registry);
   std::erase_if(hosts, [&](const RegistryHost& host) {
-    return host.is_mirror && host.url.find("://" + registry + "/") == std::string::npos;
+    return host.is_mirror && os::host_and_port(host.url) != registry;
   });
   return hosts;
 }

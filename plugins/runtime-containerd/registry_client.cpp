@@ -15,6 +15,8 @@
 #include "runtime-containerd/text.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/json.hpp"
+#include "sdk/os/sha256.hpp"
+#include "sdk/os/urls.hpp"
 #include "skep/cpp/driver.hpp"
 
 namespace skep::containerd {
@@ -44,7 +46,7 @@ int stop_if_unwanted(void* unwanted, curl_off_t, curl_off_t, curl_off_t, curl_of
 
 // "https://host:5000/v2/a?b" -> "https://host:5000"
 std::string server_of(const std::string& url) {
-  return url.substr(0, url.find_first_of("/?", url.find("://") + 3));
+  return os::url_part(url, CURLUPART_SCHEME) + "://" + os::host_and_port(url);
 }
 
 void set_tls(CURL* curl, const RegistryHost& host) {
@@ -89,18 +91,17 @@ std::string challenge_value(const std::string& challenge, const std::string& nam
 void throw_unless_ok(const RegistryAnswer& answer, const std::string& url, long ok = 200) {
   if (answer.status == ok) return;
   const std::string text = server_of(url) + " answered " + std::to_string(answer.status);
-  if (answer.status == 401 || answer.status == 403) {
-    throw sdk::Failure(SKEP_E_DENIED, text + ", access denied");
-  }
-  if (answer.status == 404) throw sdk::Failure(SKEP_E_NOTFOUND, text + ", not found");
-  if (answer.status == 429)
-    throw sdk::Failure(SKEP_E_UNAVAILABLE, text + ", because its limit of requests is reached");
   const sdk::json body = parse_json(answer.body, kDocumentBounds);
   const sdk::json::json_pointer reason("/errors/0/message");
   const bool explains = body.contains(reason) && body[reason].is_string();
-  throw sdk::Failure(
-      SKEP_E_UNAVAILABLE,
-      explains ? text + ", " + body[reason].get<std::string>().substr(0, 200) : text);
+  const std::string words =
+      explains ? " (" + body[reason].get<std::string>().substr(0, 200) + ")" : "";
+  if (answer.status == 401 || answer.status == 403)
+    throw sdk::Failure(SKEP_E_DENIED, text + ", access denied" + words);
+  if (answer.status == 404) throw sdk::Failure(SKEP_E_NOTFOUND, text + ", not found" + words);
+  const char* const cause =
+      answer.status == 429 ? ", because its limit of requests is reached" : "";
+  throw sdk::Failure(SKEP_E_UNAVAILABLE, text + cause + words);
 }
 
 bool same_server(const std::string& one, const std::string& other) {
@@ -213,11 +214,12 @@ bool RegistryClient::has_blob(const std::string& repository, const std::string& 
 }
 
 void RegistryClient::put_blob(const std::string& repository, const RegistryUpload& upload) {
-  const RegistryAnswer begun = ask({"POST", host_.url + repository + "/blobs/uploads/"});
+  const std::string uploads = host_.url + repository + "/blobs/uploads/";
+  const RegistryAnswer begun = ask({"POST", uploads});
   throw_unless_ok(begun, host_.url, 202);
-  std::string url = (begun.location.starts_with('/') ? server_of(host_.url) : "") + begun.location;
+  std::string url = os::url_part(uploads, CURLUPART_URL, begun.location);
   url += url.find('?') == std::string::npos ? "?" : "&";
-  url += "digest=" + url_encoded(upload.blob.digest);
+  url += "digest=" + os::url_escape(upload.blob.digest);
   throw_unless_ok(ask({"PUT", url, "", &upload}), url, 201);
 }
 
@@ -251,11 +253,11 @@ std::string RegistryClient::token_for(const std::string& challenge) const {
                        server_of(host_.url) + " asks for the login at " + realm + ", without TLS");
   }
   std::string query =
-      "client_id=skep&service=" + url_encoded(challenge_value(challenge, "service"));
-  if (!scope_.empty()) query += "&scope=" + url_encoded(scope_);
+      "client_id=skep&service=" + os::url_escape(challenge_value(challenge, "service"));
+  if (!scope_.empty()) query += "&scope=" + os::url_escape(scope_);
   const char* const joint = realm.find('?') == std::string::npos ? "?" : "&";
   const std::string form =
-      query + "&grant_type=refresh_token&refresh_token=" + url_encoded(login_.identity_token);
+      query + "&grant_type=refresh_token&refresh_token=" + os::url_escape(login_.identity_token);
   const RegistryAnswer answer = login_.identity_token.empty()
                                     ? send({"GET", realm + joint + query}, basic_authorization())
                                     : send({"POST", realm, form}, "");
@@ -291,6 +293,10 @@ RegistryAnswer RegistryClient::send(const Request& request,
   if (curl == nullptr) throw sdk::Failure(SKEP_E_INTERNAL, "libcurl could not be started");
   curl_easy_setopt(curl, CURLOPT_URL, url.c_str());
   curl_easy_setopt(curl, CURLOPT_USERAGENT, "skep");
+  // containerd never asks a proxy for this machine's own registry, and libcurl would.
+  const std::string name = os::url_part(url, CURLUPART_HOST);
+  if (name == "localhost" || name == "[::1]" || name.starts_with("127.0.0."))
+    curl_easy_setopt(curl, CURLOPT_PROXY, "");
   curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers.get());
   if (request.method == "HEAD") curl_easy_setopt(curl, CURLOPT_NOBODY, 1L);
   if (request.method == "POST") curl_easy_setopt(curl, CURLOPT_POSTFIELDS, request.form.c_str());
@@ -338,7 +344,7 @@ json Manifests::describe(RegistryClient& client, const std::string& repository,
       known_.contains(named) && (!object.starts_with("sha256:") || named == object))
     return known_.at(named);
   const RegistryAnswer answer = client.get(place);
-  const std::string digest = sha256_digest(answer.body);
+  const std::string digest = os::sha256_digest(answer.body);
   if (object.starts_with("sha256:") && digest != object) {
     throw Failure(SKEP_E_UNAVAILABLE, "the registry's manifest has the digest " + digest);
   }

@@ -5,7 +5,6 @@
 #include "runtime-containerd/text.hpp"
 
 #include <google/protobuf/timestamp.pb.h>
-#include <openssl/evp.h>
 
 #include <algorithm>
 #include <array>
@@ -222,20 +221,6 @@ void throw_if_bad_command(const std::string& error) {
   if (shows(error, Symptom::not_executable)) throw sdk::Failure(SKEP_E_NOEXEC, error);
 }
 
-std::string url_encoded(std::string_view text) {
-  static constexpr char kHex[] = "0123456789ABCDEF";
-  std::string out;
-  for (const char c : text) {
-    const auto byte = static_cast<unsigned char>(c);
-    if (std::isalnum(byte) != 0 || contains("-_.~/", std::string_view(&c, 1))) {
-      out += c;
-    } else {
-      out += {'%', kHex[byte >> 4], kHex[byte & 15]};
-    }
-  }
-  return out;
-}
-
 std::string filter_quoted(std::string_view text) {
   std::string out = "\"";
   for (const char c : text) {
@@ -248,18 +233,6 @@ std::string filter_quoted(std::string_view text) {
 std::string random_name(std::string_view prefix) {
   std::random_device random;
   return std::string(prefix) + "-" + std::to_string(random()) + "-" + std::to_string(random());
-}
-
-std::string sha256_digest(std::string_view bytes) {
-  static constexpr char kHex[] = "0123456789abcdef";
-  std::array<unsigned char, EVP_MAX_MD_SIZE> digest{};
-  unsigned int length = 0;
-  if (EVP_Digest(bytes.data(), bytes.size(), digest.data(), &length, EVP_sha256(), nullptr) != 1) {
-    throw sdk::Failure(SKEP_E_INTERNAL, "SHA-256 is not available");
-  }
-  std::string text = "sha256:";
-  for (unsigned int i = 0; i < length; ++i) text += {kHex[digest[i] >> 4], kHex[digest[i] & 15]};
-  return text;
 }
 
 }  // namespace skep::containerd

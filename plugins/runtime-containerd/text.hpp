@@ -57,15 +57,10 @@ bool shows(std::string_view error, Symptom symptom);
 // a container's command can't be run.
 void throw_if_bad_command(const std::string& error);
 
-// Percent-encoding of a URL's query value.
-std::string url_encoded(std::string_view text);
 // A value for containerd's filter language, in quotes.
 std::string filter_quoted(std::string_view text);
 
 // Returns a new random name of the form "PREFIX-123-456".
 std::string random_name(std::string_view prefix);
-
-// "sha256:<hex>" of bytes.
-std::string sha256_digest(std::string_view bytes);
 
 }  // namespace skep::containerd

@@ -13,10 +13,9 @@
 #include <array>
 #include <cerrno>
 #include <cstring>
-#include <fstream>
 #include <memory>
-#include <sstream>
 
+#include "sdk/os/linux/mounts.hpp"
 #include "sdk/os/process.hpp"
 
 namespace skep::volume_local {
@@ -26,21 +25,6 @@ using sdk::Failure;
 
 constexpr std::chrono::seconds kServerTimeout{10};  // well below a driver call's deadline
 constexpr std::chrono::seconds kKillTimeout{1};
-
-// mountinfo escapes space, tab, newline and backslash as three octal digits.
-std::string unescaped(const std::string& text) {
-  std::string plain;
-  for (size_t i = 0; i < text.size(); ++i) {
-    if (text[i] == '\\' && i + 3 < text.size()) {
-      plain += static_cast<char>((text[i + 1] - '0') * 64 + (text[i + 2] - '0') * 8 +
-                                 (text[i + 3] - '0'));
-      i += 3;
-    } else {
-      plain += text[i];
-    }
-  }
-  return plain;
-}
 
 skep_status code_of_mount_errno(int number) {
   switch (number) {
@@ -122,36 +106,16 @@ int mount_device(const MountPlan& plan, const std::string& path) {
   return call() == 0 ? 0 : errno;
 }
 
-// The mount points and file system types of the mounts at or below `folder`, oldest first.
-std::vector<std::pair<std::string, std::string>> typed_mounts(const std::string& folder) {
-  std::ifstream table("/proc/self/mountinfo");
-  std::vector<std::pair<std::string, std::string>> found;
-  for (std::string line; std::getline(table, line);) {
-    std::istringstream fields(line);
-    std::string id, parent, device, root, point, type;
-    if (!(fields >> id >> parent >> device >> root >> point)) continue;
-    point = unescaped(point);
-    if (point != folder && !point.starts_with(folder + "/")) continue;
-    std::istringstream(line.substr(line.find(" - ") + 3)) >> type;
-    found.emplace_back(point, type);
-  }
-  if (table.bad() || !table.eof()) {
-    throw Failure(SKEP_E_INTERNAL, "the kernel's list of mounts can't be read");
-  }
-  return found;
-}
-
 bool has_server(const std::string& path) {
-  return std::ranges::any_of(
-      typed_mounts(path), [](const auto& one) { return MountPlan{.type = one.second}.remote(); });
+  return std::ranges::any_of(os::must(os::mounts_of()), [&](const os::Mount& one) {
+    return (one.point + "/").starts_with(path + "/") && MountPlan{.type = one.type}.remote();
+  });
 }
 
 }  // namespace
 
 std::vector<std::string> mounts_below(const std::string& folder) {
-  std::vector<std::string> found;
-  for (const auto& [point, type] : typed_mounts(folder)) found.push_back(point);
-  return found;
+  return os::must(os::mounts_below(folder));
 }
 
 void mount_on(const MountPlan& plan, const std::string& path) {

@@ -8,6 +8,7 @@
 #include <fstream>
 
 #include "sdk/os/json.hpp"
+#include "sdk/os/urls.hpp"
 #include "skep/cpp/driver.hpp"
 
 namespace skep::volume_rexray {
@@ -18,14 +19,12 @@ constexpr size_t kDiscoveryBytesMax = 64 << 10;  // an address and three paths
 // Parses a Docker plugin's URL from `file`. tcp:// is replaced by `tcp_scheme`, http or https.
 Endpoint endpoint_at(const std::string& url, const std::string& tcp_scheme,
                      const std::string& file) {
-  const size_t colon = url.find("://");
-  const std::string scheme = url.substr(0, colon);
-  const std::string rest = colon == std::string::npos ? "" : url.substr(colon + 3);
+  const std::string scheme = os::url_part(url, CURLUPART_SCHEME);
   Endpoint endpoint;
-  if (scheme == "unix" && rest.starts_with('/')) {
-    endpoint.socket = rest;
-  } else if (!rest.empty() && (scheme == "tcp" || scheme == "http" || scheme == "https")) {
-    endpoint.url = (scheme == "tcp" ? tcp_scheme : scheme) + "://" + rest.substr(0, rest.find('/'));
+  if (url.starts_with("unix:///")) {
+    endpoint.socket = url.substr(std::strlen("unix://"));
+  } else if (scheme == "tcp" || scheme == "http" || scheme == "https") {
+    endpoint.url = (scheme == "tcp" ? tcp_scheme : scheme) + "://" + os::host_and_port(url);
   } else {
     throw sdk::Failure(SKEP_E_UNAVAILABLE,
                        file + " has no address such as unix:///PATH or tcp://HOST:PORT");

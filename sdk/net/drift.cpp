@@ -13,6 +13,7 @@
 #include <algorithm>
 #include <cstring>
 
+#include "sdk/net/cidr.hpp"
 #include "sdk/net/libnl.hpp"
 
 namespace skep::net {
@@ -32,7 +33,7 @@ Address subnet_of(const std::string& cidr) {
 // Adds a route to `cidr`'s subnet with source address `own`, as the kernel does for a new address.
 void add_subnet_route(nl_sock* socket, int link, const std::string& cidr, const std::string& own) {
   const Route route(checked(rtnl_route_alloc()));
-  const Address source = parse(own.substr(0, own.find('/')), AF_INET);
+  const Address source = parse(os::without_prefix(own), AF_INET);
   require(rtnl_route_set_dst(route.get(), subnet_of(cidr).get()), "the route of ", cidr);
   require(rtnl_route_set_pref_src(route.get(), source.get()), "the route of ", cidr);
   rtnl_route_set_protocol(route.get(), RTPROT_KERNEL);
@@ -46,7 +47,7 @@ void add_subnet_route(nl_sock* socket, int link, const std::string& cidr, const 
 
 // The routing table for packets from the address `cidr`. Its number is the address itself.
 uint32_t table_of(const std::string& cidr) {
-  return ntohl(inet_addr(cidr.substr(0, cidr.find('/')).c_str()));
+  return ntohl(inet_addr(os::without_prefix(cidr).c_str()));
 }
 
 // Adds a policy routing rule that sends packets from spec.gateway_source through spec.gateway.
@@ -64,7 +65,7 @@ void route_by_source(Netlink& netlink, int link, const LinkSpec& spec) {
   must(rtnl_route_set_type(own_subnet.get(), RTN_THROW));  // leaves it to the main table
   rtnl_route_set_table(own_subnet.get(), table_of(source));
   const std::unique_ptr<rtnl_rule, Freer<rtnl_rule_put>> rule(checked(rtnl_rule_alloc()));
-  must(rtnl_rule_set_src(rule.get(), parse(source.substr(0, source.find('/')), AF_INET).get()));
+  must(rtnl_rule_set_src(rule.get(), parse(os::without_prefix(source), AF_INET).get()));
   rtnl_rule_set_prio(rule.get(), kPriority);
   rtnl_rule_set_action(rule.get(), FR_ACT_TO_TBL);
   rtnl_rule_set_table(rule.get(), table_of(source));

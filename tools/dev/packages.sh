@@ -25,7 +25,8 @@ esac
 build_packages="
 compile and link: clang-$clang mold ccache cmake ninja-build pkg-config libc6-dev
 protobuf between the nodes and in the log: protobuf-compiler libprotobuf-dev
-sockets, HTTP, TLS: libboost$boost-dev libssl-dev
+sockets, HTTP, URLs, TLS: libboost$boost-dev libboost-url$boost-dev libssl-dev
+the list of mounts: libmount-dev
 a heap that stays fast with a million tasks: libjemalloc-dev
 the raft log: libsqlite3-dev
 checksums and compressed logs: zlib1g-dev

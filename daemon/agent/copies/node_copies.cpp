@@ -23,6 +23,7 @@
 #include "daemon/base/log.hpp"
 #include "daemon/storage/file_system.hpp"
 #include "sdk/os/backoff.hpp"
+#include "sdk/os/sha256.hpp"
 
 namespace skep::agent {
 
@@ -487,7 +488,7 @@ asio::awaitable<Status> NodeCopies::set_stopped(std::string id, bool stopped) {
 // memory. A reboot loses that record, but a backup changes no files, so nothing is left to undo by
 // then.
 asio::awaitable<Status> NodeCopies::save(CopyRecord record) {
-  const std::string name = sha256_hex(record.volume) + kRecordSuffix;
+  const std::string name = os::sha256_hex(record.volume) + kRecordSuffix;
   return node_.disk.run(
       [record, path = folder_ + name, in_memory = run_folder_ + name]() -> Status {
         const std::unique_ptr<storage::FileSystem> files = storage::machine_files();

@@ -10,15 +10,14 @@
 // mount once, however many containers share it. A mount that looks dead is checked for each
 // container, because a container can redirect its own paths.
 // SPDX-License-Identifier: Apache-2.0
-#include <fstream>
 #include <set>
-#include <sstream>
 
 #include "core/rules/mounts.hpp"
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/lifecycle/container_controller.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/log.hpp"
+#include "sdk/os/linux/mounts.hpp"
 
 namespace skep::agent {
 namespace {
@@ -31,13 +30,9 @@ constexpr int kDeadRoundsMin = 3;
 // The device numbers of all FUSE mounts of a process, as one text. Empty if it has none, or has
 // ended.
 std::string fuse_devices(const std::string& process) {
-  std::ifstream table(process + "/mountinfo");
   std::string devices;
-  for (std::string line; std::getline(table, line);) {
-    if (line.find(" - fuse") == std::string::npos) continue;
-    std::string id, parent, device;
-    std::istringstream(line) >> id >> parent >> device;
-    devices += " " + device;
+  for (const os::Mount& one : os::mounts_of(process).value_or(std::vector<os::Mount>())) {
+    if (one.type.starts_with("fuse")) devices += " " + std::to_string(one.device);
   }
   return devices;
 }

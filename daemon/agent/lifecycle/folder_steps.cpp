@@ -18,6 +18,7 @@
 #include "daemon/agent/lifecycle/steps.hpp"
 #include "daemon/agent/volumes/archive_process.hpp"
 #include "lib/archive/upload_list.hpp"
+#include "sdk/os/sha256.hpp"
 
 namespace skep::agent {
 namespace {
@@ -111,7 +112,7 @@ class FillStep final : public ContainerStep {
     NodeContext& node = container_.node;
     const std::string image = model::files_image_of(mount);
     SKEP_CO_TRY_ASSIGN(const std::string keys, keys_of(mount));
-    const std::string id = model::upload_id(image, keys.empty() ? "" : sha256_hex(keys));
+    const std::string id = model::upload_id(image, keys.empty() ? "" : os::sha256_hex(keys));
     const async::NameLocks::Guard lock = co_await node.filling.hold(name);
     const std::string order = archiver::EditOrder{id, part_of(mount)}.text();
     std::vector<std::string> words = {node.options.archive_program, "upload", path, order};

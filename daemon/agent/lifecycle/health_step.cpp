@@ -32,6 +32,7 @@
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 #include "sdk/os/backoff.hpp"
+#include "sdk/os/sha256.hpp"
 
 namespace skep::agent {
 namespace {
@@ -60,7 +61,7 @@ class Prober {
       : runtime_(runtime),
         options_(options),
         request_{.id = container,
-                 .exec_id = sha256_hex("health check of " + container),
+                 .exec_id = os::sha256_hex("health check of " + container),
                  .argv = std::move(argv)},
         fifo_(loop) {
     const std::string path = probe_fifo_path(options, container);

@@ -9,6 +9,7 @@
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/base/log.hpp"
+#include "sdk/os/sha256.hpp"
 
 namespace skep::agent {
 
@@ -17,11 +18,11 @@ LocalNetwork::LocalNetwork(asio::any_io_executor loop, drivers::NetworkDriver& d
     : driver_(driver),
       db_(db),
       options_(options),
-      id_(sha256_hex("network " + std::string(kName) + " of " + options.node_name)),
+      id_(os::sha256_hex("network " + std::string(kName) + " of " + options.node_name)),
       made_(std::move(loop)) {}
 
 StoredEndpoint LocalNetwork::planned(SandboxId sandbox) const {
-  return {id_, sha256_hex("endpoint " + std::string(kName) + " of " + sandbox.str())};
+  return {id_, os::sha256_hex("endpoint " + std::string(kName) + " of " + sandbox.str())};
 }
 
 asio::awaitable<Status> LocalNetwork::make() {

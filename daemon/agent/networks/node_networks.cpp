@@ -7,6 +7,7 @@
 #include "core/rules/allowed_clients.hpp"
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/networks/kernel_tables.hpp"
+#include "sdk/os/sha256.hpp"
 
 namespace skep::agent {
 namespace {
@@ -240,10 +241,10 @@ std::vector<Networks::Local> NodeNetworks::local_networks() const {
                    one.subnet, one.gateway, one.created_at, one.user_defined, one.internal,
                    one.attachable, one.labels, one.options, one.ip_range, one.auxiliary});
   }
-  all.push_back({.id = sha256_hex("network none of " + options_.node_name),
+  all.push_back({.id = os::sha256_hex("network none of " + options_.node_name),
                  .name = model::kNoNetwork,
                  .driver = "null"});
-  all.push_back({.id = sha256_hex("network host of " + options_.node_name),
+  all.push_back({.id = os::sha256_hex("network host of " + options_.node_name),
                  .name = model::kHostNetwork,
                  .driver = model::kHostNetwork});
   return all;

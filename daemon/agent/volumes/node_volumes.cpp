@@ -14,6 +14,7 @@
 #include "daemon/agent/volumes/volumes.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/drivers/plugin.hpp"
+#include "sdk/os/sha256.hpp"
 
 namespace skep::agent {
 namespace {
@@ -453,7 +454,7 @@ asio::awaitable<Result<VolumeDetails>> NodeVolumes::details(std::string name) {
 
 std::string NodeVolumes::name_of(const std::string& container, const model::Mount& mount) {
   if (!mount.source.empty()) return mount.source;
-  return sha256_hex("volume of " + container + " at " + mount.target);
+  return os::sha256_hex("volume of " + container + " at " + mount.target);
 }
 
 asio::awaitable<Result<StoredVolume>> NodeVolumes::admit(std::string container, model::Mount mount,

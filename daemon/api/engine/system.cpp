@@ -16,6 +16,7 @@
 #include "daemon/image_store/image_folders.hpp"
 #include "sdk/os/json.hpp"
 #include "sdk/os/linux/systemd.hpp"
+#include "sdk/os/sha256.hpp"
 
 namespace skep::api {
 namespace {
@@ -180,7 +181,7 @@ Answer info_of_node(Context& context, const Request&, Exchange&) {
 // through a manager knows that the machine is that node.
 Answer prove_identity(Context&, const Request& request, Exchange&) {
   static const std::string secret = model::id_text(base::RandomIds().next());
-  image_store::BlobHash hash;
+  os::Sha256 hash;
   hash.add(secret);
   hash.add(request.query_value("challenge"));
   co_return Response::json(json_text(Json{{"Proof", hash.digest()}}));

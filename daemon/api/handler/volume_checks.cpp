@@ -9,6 +9,7 @@
 #include <set>
 
 #include "core/base/text.hpp"
+#include "core/base/url.hpp"
 #include "core/data/left_data.hpp"
 #include "core/data/replicas.hpp"
 #include "core/model/limits.hpp"
@@ -65,7 +66,7 @@ asio::awaitable<void> search_node(Context& context, model::NodeId node, std::str
   for (size_t first = 0; first < names.size(); first += kNamesAskedAtOnce) {
     const size_t count = std::min(kNamesAskedAtOnce, names.size() - first);
     std::string target = "/skep/v1/volume-search?" + query;
-    for (size_t i = 0; i < count; ++i) target += "&name=" + escape(names[first + i]);
+    for (size_t i = 0; i < count; ++i) target += "&name=" + model::url_escape(names[first + i]);
     const Result<std::string> answer =
         co_await fetch_from_node(context, asker, node, "GET", target, count + 2);
     if (!answer || answer->size() != count + 2) co_return;

@@ -81,31 +81,4 @@ std::string_view path_and_query(std::string_view target) {
   return target;
 }
 
-std::string escape(std::string_view text) {
-  std::string out;
-  for (const unsigned char c : text) {
-    const bool is_plain = std::isalnum(c) || c == '-' || c == '_' || c == '.' || c == '~';
-    out += is_plain ? std::string(1, static_cast<char>(c)) : fmt::format("%{:02X}", unsigned{c});
-  }
-  return out;
-}
-
-std::optional<std::string> unescape(std::string_view text, bool plus_is_space) {
-  std::string out;
-  out.reserve(text.size());
-  for (size_t i = 0; i < text.size(); ++i) {
-    if (text[i] == '+' && plus_is_space) {
-      out += ' ';
-    } else if (text[i] != '%') {
-      out += text[i];
-    } else {
-      const auto byte = model::parse_number<uint8_t>(text.substr(i + 1, 2), 16);
-      if (!byte || i + 2 >= text.size()) return std::nullopt;
-      out += static_cast<char>(*byte);
-      i += 2;
-    }
-  }
-  return out;
-}
-
 }  // namespace skep::api

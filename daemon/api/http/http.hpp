@@ -136,11 +136,6 @@ asio::awaitable<bool> write_archive(Exchange& exchange, std::string piece);
 // omit the host) are equivalent to "/info".
 std::string_view path_and_query(std::string_view target);
 
-// Percent-encodes `text`, as in a URL's query.
-std::string escape(std::string_view text);
-// Decodes percent escapes such as "%2F", and in a query '+'. Returns nullopt for a bad escape.
-std::optional<std::string> unescape(std::string_view text, bool plus_is_space);
-
 // --- frames
 //
 // Multiplexes two output streams on one connection, with an eight-byte header before each chunk.

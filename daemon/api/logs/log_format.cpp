@@ -8,6 +8,7 @@
 
 #include "core/base/text.hpp"
 #include "core/base/time_text.hpp"
+#include "core/base/url.hpp"
 #include "daemon/api/handler/filters.hpp"
 #include "daemon/api/http/http.hpp"
 
@@ -39,14 +40,14 @@ std::string log_query_text(const agent::LogQuery& query) {
   if (query.since) text += "&since=" + model::time_text(query.since);
   if (query.until) text += "&until=" + model::time_text(query.until);
   if (query.former) text += "&former=1";
-  if (!query.grep.empty()) text += "&grep=" + escape(query.grep);
+  if (!query.grep.empty()) text += "&grep=" + model::url_escape(query.grep);
   return text;
 }
 
 std::string log_details(const model::Labels& attrs) {
   std::string pairs;
   for (const auto& [name, value] : attrs) {
-    model::append_item(pairs, ",", escape(name) + "=" + escape(value));
+    model::append_item(pairs, ",", model::url_escape(name) + "=" + model::url_escape(value));
   }
   return pairs;
 }

@@ -9,6 +9,7 @@
 
 #include "daemon/agent/identity_text.hpp"
 #include "sdk/os/json.hpp"
+#include "sdk/os/sha256.hpp"
 
 namespace skep::api {
 namespace {
@@ -39,7 +40,7 @@ const char* refusal_of_pass(PassKind kind) {
 Result<std::string> Logins::issue(Pass pass, model::WallTime now) {
   SKEP_TRY_ASSIGN(std::string secret, agent::random_hex_id());
   secret.resize(kSecretDigits);
-  const std::string hash = agent::sha256_hex(secret);
+  const std::string hash = os::sha256_hex(secret);
   pass.expires = pass.login.expires;
   if (pass.kind == PassKind::code) pass.expires = std::min(pass.expires, now + kCodeLife);
   if (pass.kind == PassKind::ticket) pass.expires = now + kTicketLife;
@@ -56,7 +57,7 @@ Result<std::string> Logins::issue(Pass pass, model::WallTime now) {
 }
 
 Result<Pass> Logins::find(PassKind kind, std::string_view secret, model::WallTime now) const {
-  const auto found = passes_.find(agent::sha256_hex(secret));
+  const auto found = passes_.find(os::sha256_hex(secret));
   if (found == passes_.end() || found->second.kind != kind || found->second.expires <= now ||
       (kind == PassKind::ticket && !login(found->second.login.id, now))) {
     return fail(ErrorKind::unauthenticated, refusal_of_pass(kind));
@@ -66,7 +67,7 @@ Result<Pass> Logins::find(PassKind kind, std::string_view secret, model::WallTim
 
 Result<Pass> Logins::take(PassKind kind, std::string_view secret, model::WallTime now) {
   Result<Pass> pass = find(kind, secret, now);
-  if (pass) passes_.erase(agent::sha256_hex(secret));
+  if (pass) passes_.erase(os::sha256_hex(secret));
   return pass;
 }
 

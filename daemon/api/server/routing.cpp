@@ -9,6 +9,7 @@
 #include <nlohmann/json.hpp>
 
 #include "core/base/text.hpp"
+#include "core/base/url.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/handler/lookup.hpp"
 #include "daemon/api/remote/forwarding.hpp"
@@ -80,7 +81,8 @@ void take_node_prefix(std::string_view& path, Request& request) {
   constexpr std::string_view kAfter = "/engine/";
   const size_t end = std::min(path.find('/', kBefore.size()), path.size());
   if (!path.starts_with(kBefore) || !path.substr(end).starts_with(kAfter)) return;
-  request.node = unescape(path.substr(kBefore.size(), end - kBefore.size()), false).value_or("");
+  request.node =
+      model::url_unescape(path.substr(kBefore.size(), end - kBefore.size()), false).value_or("");
   if (!request.node.empty()) path.remove_prefix(end + kAfter.size() - 1);
 }
 
@@ -110,9 +112,9 @@ Status parse_query(std::string_view text, Request& request) {
       return fail(ErrorKind::invalid,
                   "the query has more than 2048 parameters; ask in several requests");
     const size_t equal = std::min(pair.find('='), pair.size());
-    std::optional<std::string> key = unescape(pair.substr(0, equal), true);
+    std::optional<std::string> key = model::url_unescape(pair.substr(0, equal), true);
     std::optional<std::string> value =
-        unescape(pair.substr(std::min(equal + 1, pair.size())), true);
+        model::url_unescape(pair.substr(std::min(equal + 1, pair.size())), true);
     if (!key || !value) return fail(ErrorKind::invalid, "the query is badly escaped");
     request.query.emplace_back(std::move(*key), std::move(*value));
   }
@@ -339,7 +341,7 @@ Result<const Route*> Dispatcher::admit(Request& request, std::string_view target
   request.path = std::string(path);
   std::vector<std::string> segments;
   for (const std::string_view segment : split(path)) {
-    std::optional<std::string> plain = unescape(segment, false);
+    std::optional<std::string> plain = model::url_unescape(segment, false);
     if (!plain) return fail(ErrorKind::invalid, "the path is badly escaped");
     segments.push_back(std::move(*plain));
   }

@@ -34,6 +34,7 @@
 #include "daemon/api/handler/host_facts.hpp"
 #include "daemon/api/handler/json_text.hpp"
 #include "daemon/image_store/image_folders.hpp"
+#include "sdk/os/sha256.hpp"
 
 namespace skep::api {
 namespace {
@@ -125,7 +126,7 @@ Answer list_stored_blobs(Context& context, const Request&, Exchange&) {
 }
 
 asio::awaitable<Result<std::optional<std::string>>> read_and_hash(Exchange& exchange,
-                                                                  image_store::BlobHash& hash) {
+                                                                  os::Sha256& hash) {
   SKEP_CO_TRY_ASSIGN(std::optional<std::string> piece, co_await exchange.read_body());
   if (piece) hash.add(*piece);
   co_return piece;
@@ -136,7 +137,7 @@ asio::awaitable<Result<std::optional<std::string>>> read_and_hash(Exchange& exch
 Answer receive_blob(Context& context, const Request& request, Exchange& exchange) {
   SKEP_CO_TRY(need_store(context));
   const std::string& digest = request.parameter("digest");
-  image_store::BlobHash hash;
+  os::Sha256 hash;
   const drivers::Source body = [&] {
     return context.scope ? read_and_hash(exchange, hash) : exchange.read_body();
   };

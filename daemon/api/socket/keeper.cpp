@@ -7,10 +7,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <poll.h>
 
-#include <cstdio>
-#include <cstring>
 #include <filesystem>
-#include <fstream>
 #include <set>
 #include <string>
 #include <vector>
@@ -20,6 +17,7 @@
 #include "daemon/base/companion.hpp"
 #include "daemon/base/link.hpp"
 #include "sdk/os/files.hpp"
+#include "sdk/os/linux/mounts.hpp"
 
 namespace skep::api {
 namespace {
@@ -35,31 +33,19 @@ constexpr std::string_view kRefusal =
     "HTTP/1.1 503 Service Unavailable\r\nContent-Type: application/json\r\nConnection: close\r\n"
     "Content-Length: 34\r\n\r\n{\"message\":\"skepd is not running\"}";
 
-// A path as /proc/PID/mountinfo spells it.
-std::string as_in_mountinfo(const std::string& path) {
-  std::string text;
-  for (const char c : path) {
-    char octal[5];
-    std::snprintf(octal, sizeof octal, "\\%03o", static_cast<unsigned char>(c));
-    text += std::strchr(" \t\n\\", c) ? std::string(octal) : std::string(1, c);
-  }
-  return text;
-}
-
 // Whether any process has `file` mounted. Only the file name is compared, because a stat() inside a
 // container could hang. A false match is harmless: it only keeps skep-socket from exiting.
 bool is_mounted(const fs::path& file) {
   // This also matches a mount that covers the file (agent/lifecycle/own_folders.hpp). The kernel
   // would drop that mount with the file, and the container would see the next skepd's socket.
-  const std::string name = "/" + as_in_mountinfo(file.filename()) + " ";
+  const std::string name = "/" + file.filename().string();
   std::set<fs::path> namespaces;
   std::error_code error;
   for (fs::directory_iterator at("/proc", error), end; at != end; at.increment(error)) {
     const fs::path own = fs::read_symlink(at->path() / "ns/mnt", error);
     if (!error && !namespaces.insert(own).second) continue;
-    std::ifstream mounts(at->path() / "mountinfo");
-    for (std::string line; std::getline(mounts, line);) {
-      if (line.find(name) != std::string::npos) return true;
+    for (const os::Mount& one : os::mounts_of(at->path()).value_or(std::vector<os::Mount>())) {
+      if (one.root.ends_with(name) || one.point.ends_with(name)) return true;
     }
   }
   return false;

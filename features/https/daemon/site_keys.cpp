@@ -13,6 +13,7 @@
 #include "core/base/text.hpp"
 #include "daemon/pki/x509.hpp"
 #include "features/https/rules/label.hpp"
+#include "sdk/os/sha256.hpp"
 
 namespace skep::https {
 namespace {
@@ -56,7 +57,7 @@ bool is_strong(const pki::Certificate& certificate) {
 
 Result<model::HttpsKeys> make_https_keys() {
   SKEP_TRY_ASSIGN(const pki::Key key, pki::new_key());
-  std::string point(65, 0), digest(32, 0);  // a point is the byte 4, then x and y
+  std::string point(65, 0);  // a point is the byte 4, then x and y
   const auto bytes = [](std::string& text) {
     return reinterpret_cast<unsigned char*>(text.data());
   };
@@ -66,8 +67,7 @@ Result<model::HttpsKeys> make_https_keys() {
     return pki::openssl_error("read a public key");
   const std::string jwk = R"({"crv":"P-256","kty":"EC","x":")" + base64_url(point.substr(1, 32)) +
                           R"(","y":")" + base64_url(point.substr(33)) + R"("})";
-  if (EVP_Digest(jwk.data(), jwk.size(), bytes(digest), nullptr, EVP_sha256(), nullptr) != 1)
-    return pki::openssl_error("digest a public key");
+  const std::string digest = os::Sha256(jwk).bytes();
   // The suffix tells the roots of two clusters apart in a browser's list.
   SKEP_TRY_ASSIGN(const auto root,
                   pki::make_named_root("skep private CA " + model::to_hex(digest.data(), 4)));

@@ -6,9 +6,9 @@
 
 #include <boost/asio/as_tuple.hpp>
 #include <boost/asio/ip/tcp.hpp>
-#include <boost/asio/read.hpp>
 #include <boost/asio/use_awaitable.hpp>
-#include <boost/asio/write.hpp>
+#include <boost/beast/core/flat_buffer.hpp>
+#include <boost/beast/http.hpp>
 
 #include "core/base/text.hpp"
 #include "core/store/releases.hpp"
@@ -25,26 +25,30 @@ namespace skep::https {
 namespace {
 
 namespace asio = boost::asio;
+namespace http = boost::beast::http;
 
 constexpr std::chrono::seconds kReportWait{3};
 constexpr size_t kReportBytesMax = 1 << 20;
 constexpr uint32_t kPercentStep = 10;  // a smaller change of a verdict isn't worth a write
 constexpr int kSilentSamplesMax = 6;
 
-// Returns the whole HTTP response, which is empty if there is none.
-asio::awaitable<std::string> ask_proxy(api::Context& context, model::Ipv4 address,
-                                       std::string path) {
+// Returns the body of a good answer.
+asio::awaitable<std::optional<std::string>> ask_proxy(api::Context& context, model::Ipv4 address,
+                                                      std::string path) {
   const auto quietly = asio::as_tuple(asio::use_awaitable);
   const asio::ip::tcp::endpoint proxy(asio::ip::address_v4(address.bits), kClearPort);
-  const std::string request =
-      "GET " + path + " HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
+  http::request<http::empty_body> request(http::verb::get, path, 11);
+  request.set(http::field::host, "localhost");
   asio::ip::tcp::socket socket(context.loop);
-  std::string response;
-  const auto [refused] = co_await socket.async_connect(proxy, quietly);
-  if (refused) co_return response;
-  co_await asio::async_write(socket, asio::buffer(request), quietly);
-  co_await asio::async_read(socket, asio::dynamic_buffer(response, kReportBytesMax), quietly);
-  co_return response;
+  boost::beast::flat_buffer buffer;
+  http::response_parser<http::string_body> reply;
+  reply.body_limit(kReportBytesMax);
+  // If a step fails, so does the last.
+  co_await socket.async_connect(proxy, quietly);
+  co_await http::async_write(socket, request, quietly);
+  const auto [failed, size] = co_await http::async_read(socket, buffer, reply, quietly);
+  if (failed || reply.get().result() != http::status::ok) co_return std::nullopt;
+  co_return reply.get().body();
 }
 
 class Visitors {
@@ -155,12 +159,9 @@ api::Answer read_traffic(api::Context& context, const api::Request& request, api
   const std::string path(request.query_value("path"));
   if (!address || !path.starts_with(report_path({})) || !model::is_alphanumeric(path, "/.-_"))
     co_return fail(ErrorKind::invalid, "expected a proxy's address, and the path of its report");
-  const std::optional<std::string> answer =
-      co_await async::within(kReportWait, ask_proxy(context, *address, path));
-  const size_t body = answer.value_or("").find("\r\n\r\n");
-  if (body == std::string::npos || !answer->starts_with("HTTP/1.1 200 "))
-    co_return fail(ErrorKind::unavailable, "the proxy doesn't report");
-  co_return api::Response::text(answer->substr(body + 4));
+  const auto answer = co_await async::within(kReportWait, ask_proxy(context, *address, path));
+  if (!answer || !*answer) co_return fail(ErrorKind::unavailable, "the proxy doesn't report");
+  co_return api::Response::text(**answer);
 }
 
 asio::awaitable<void> follow_visitors(api::Context& context) {

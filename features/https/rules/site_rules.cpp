@@ -7,6 +7,7 @@
 #include "core/base/printable.hpp"
 #include "core/base/text.hpp"
 #include "core/base/units.hpp"
+#include "core/base/url.hpp"
 #include "core/rules/allowed_clients.hpp"
 
 namespace skep::https {
@@ -232,9 +233,8 @@ std::vector<Rule> rules_in(const model::Labels& labels) {
 }
 
 std::pair<std::string, std::string> place_of_url(const std::string& url) {
-  const std::string rest = url.substr(url.find("://") + 3);
-  const size_t slash = std::min(rest.find('/'), rest.size());
-  return {model::lower_case(rest.substr(0, slash)), rest.substr(slash)};
+  const model::Url parts = model::parse_url(url).value_or(model::Url());
+  return {parts.has_login ? "" : model::lower_case(parts.server), parts.target};
 }
 
 tl::unexpected<Error> refuse_rule(const std::string& label, const std::string& why) {

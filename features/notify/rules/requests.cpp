@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "core/base/text.hpp"
+#include "core/base/url.hpp"
 #include "core/model/codec/cluster.pb.h"
 #include "core/model/codec/codec.hpp"
 #include "core/store/draft.hpp"
@@ -30,21 +31,19 @@ Status validate_receiver(const model::Receiver& receiver) {
   const bool is_mail = receiver.format == Format::mail;
   const std::string& url = receiver.url;
   const auto is_plain = [](char c) { return c > ' ' && c <= '~'; };
-  if (!model::is_among(url.substr(0, url.find("://")), is_mail ? "smtp smtps" : "http https") ||
-      host_of(receiver).empty() || url.size() > kUrlBytesMax || !std::ranges::all_of(url, is_plain))
+  const model::Url parts = model::parse_url(url).value_or(model::Url());
+  // A part of such a password would be taken for the host and its port, and shown.
+  if (parts.scheme.empty() || parts.port == 0 ? url.find('@') != url.npos
+                                              : is_mail && parts.target.find('@') != url.npos)
+    return fail(
+        ErrorKind::invalid,
+        "in the URL's login, write / as %2F, # as %23, ? as %3F, [ as %5B, ] as %5D and @ as %40");
+  if (!model::is_among(parts.scheme, is_mail ? "smtp smtps" : "http https") || parts.host.empty() ||
+      parts.port == 0 || url.size() > kUrlBytesMax || !std::ranges::all_of(url, is_plain))
     return fail(ErrorKind::invalid,
                 is_mail ? "name a mail server as smtp://HOST:587, or as smtps://USER:PASSWORD@HOST"
                         : "the URL must begin with https:// or http://, or with smtp:// for mail, "
                           "and have no spaces");
-  // A password with one of these characters would be taken for the host and its port, and shown.
-  const std::string rest = url.substr(url.find("://") + 3);
-  const size_t host_end = rest.find_first_of("/?#");
-  const std::string host = host_of(receiver), port = host.substr(host.rfind(':') + 1);
-  const bool has_odd_port =
-      port != host && !host.ends_with(']') && !model::parse_number<uint16_t>(port);
-  if ((is_mail || has_odd_port) && rest.find('@', host_end) != rest.npos)
-    return fail(ErrorKind::invalid,
-                "in the URL's password, write / as %2F, # as %23, ? as %3F and @ as %40");
   if (!is_mail && (!receiver.to.empty() || !receiver.from.empty()))
     return fail(ErrorKind::invalid, "--from and --to are for a URL that begins with smtp://");
   if (is_mail &&
@@ -59,11 +58,7 @@ Status validate_receiver(const model::Receiver& receiver) {
 }  // namespace
 
 std::string host_of(const model::Receiver& receiver) {
-  const size_t scheme_end = receiver.url.find("://");
-  if (scheme_end == std::string::npos) return "";
-  const std::string rest = receiver.url.substr(scheme_end + 3);
-  const std::string authority = rest.substr(0, rest.find_first_of("/?#"));
-  return authority.substr(authority.rfind('@') + 1);
+  return model::parse_url(receiver.url).value_or(model::Url()).server;
 }
 
 Result<std::string> add_receiver(model::Notifications& state, model::Receiver receiver) {

@@ -95,4 +95,17 @@ TEST_CASE_METHOD(WithDriver, "a pull distinguishes a missing image from an unrea
   CHECK(missing.status == SKEP_E_NOTFOUND);
 }
 
+TEST_CASE_METHOD(WithDriver,
+                 "a look-up goes through the proxy, unless the registry is on this machine") {
+  const Registry registry(world);
+  const std::string port = std::to_string(free_port());
+  for (const char* name : {"http_proxy", "https_proxy"})
+    setenv(name, ("127.0.0.1:" + port).c_str(), 1);
+  const Outcome own = call(images.resolve, {{"image", registry.host() + "/x:1"}});
+  const Outcome far = call(images.resolve, {{"image", "registry.invalid/x:1"}});
+  for (const char* name : {"http_proxy", "https_proxy"}) unsetenv(name);
+  CHECK(own.status == SKEP_E_NOTFOUND);
+  CHECK_THAT(far.error, Catch::Contains("port " + port));
+}
+
 }  // namespace skep::test

@@ -151,6 +151,7 @@ def test_a_service_pulls_with_its_login():
     shutil.copy(WORK / "ca.crt", CERTS / TOKEN)
     node1.docker(f"login -u user -p wrong {TOKEN}", fails="login failed: .* 401")
     assert "Login Succeeded" in node1.docker(f"login -u user -p right {TOKEN}")
+    assert "does not match expected scopes" in curl("--unix-socket", node1.socket, f"http://skep/distribution/{TOKEN}/forbidden/json")
     push("four")
     create(f"token --with-registry-auth {TOKEN}/app")
     wait_for_build("token", "four")

@@ -86,6 +86,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if "/slow/manifests/latest" in self.path:
             time.sleep(2)
         path, port, given = self.path.split("?")[0], self.server.server_address[1], self.headers["Authorization"]
+        if path == "/token" and "forbidden" in self.path:  # as GHCR
+            return self.answer(403, b'{"errors": [{"code": "DENIED", "message": "The token does not match expected scopes."}]}')
         if path == "/token":
             return self.answer(200, b'{"token": "pass"}') if given == LOGIN else self.answer(401)
         if (folder / "limited").exists() and self.command == "GET" and "/manifests/" in path:

@@ -4,6 +4,7 @@
 
 #include "core/base/base64.hpp"
 #include "core/base/time_text.hpp"
+#include "core/base/url.hpp"
 
 namespace skep::model {
 
@@ -30,6 +31,27 @@ TEST_CASE("base64 takes both alphabets") {
   CHECK(from_base64("-_8") == from_base64("+/8="));
   CHECK_FALSE(from_base64("a"));
   CHECK_FALSE(from_base64("a*bc"));
+}
+
+TEST_CASE("a URL's parts come back as they were written") {
+  const auto parts = [](std::string_view text, std::string_view scheme = {}) {
+    const std::optional<Url> url = parse_url(text, scheme);
+    if (!url) return std::string("none");
+    return url->scheme + " " + url->host + " " + (url->port ? std::to_string(*url->port) : "-") +
+           " " + url->server + " " + url->target;
+  };
+  CHECK(parts("https://a:p%40@[::1]:8/x%2Fy?q={a|b}&r[]=5%#z") ==
+        "https ::1 8 [::1]:8 /x%2Fy?q={a|b}&r[]=5%#z");
+  CHECK(parts("host:514", "tcp") == "tcp host 514 host:514 ");
+  CHECK(parts("unix:///run/my socket") == "unix  -  /run/my socket");
+  CHECK(parts("tcp://host:99999") == "tcp host 0 host:99999 ");
+  CHECK(parts("tcp://host:65537") == "tcp host 0 host:65537 ");
+  for (const char* bad : {"host:514", "", "smtp://me:a/b@host", "smtp://a@b:c@host", "tcp://::1"})
+    CHECK(parts(bad) == "none");
+  CHECK(url_escape("a b/ü+~") == "a%20b%2F%C3%BC%2B~");
+  CHECK(url_unescape("a+%2f%00", true) == std::string("a /\0", 4));
+  CHECK(url_unescape("a+", false) == "a+");
+  for (const char* bad : {"%", "%2", "%zz", "a%2"}) CHECK_FALSE(url_unescape(bad, false));
 }
 
 }  // namespace skep::model

@@ -12,6 +12,7 @@
 #include <fstream>
 
 #include "daemon/image_store/image_download.hpp"
+#include "sdk/os/sha256.hpp"
 #include "tests/unit/temporary_folder.hpp"
 
 namespace skep::membership {
@@ -20,7 +21,7 @@ namespace {
 namespace asio = boost::asio;
 
 std::string digest_of(const std::string& bytes) {
-  image_store::BlobHash hash;
+  os::Sha256 hash;
   hash.add(bytes);
   return hash.digest();
 }

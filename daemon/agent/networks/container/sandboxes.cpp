@@ -14,6 +14,7 @@
 #include "lib/os_error.hpp"
 #include "sdk/os/backoff.hpp"
 #include "sdk/os/files.hpp"
+#include "sdk/os/sha256.hpp"
 
 namespace skep::agent {
 namespace {
@@ -26,7 +27,7 @@ constexpr std::chrono::seconds kDescriptionWaitMax{10};
 constexpr size_t kBusyAddressesMax = 32;
 
 StoredEndpoint planned_on(const std::string& network, SandboxId id) {
-  return {network, sha256_hex("endpoint " + network + " of " + id.str())};
+  return {network, os::sha256_hex("endpoint " + network + " of " + id.str())};
 }
 
 // Builds the request to join the node's bridge network. A task that is on an overlay is isolated
