@@ -14,6 +14,7 @@
 #include "cli/machine/known_machines.hpp"
 #include "cli/output/terminal.hpp"
 #include "core/base/time_text.hpp"
+#include "core/rules/networks.hpp"
 
 namespace skep::cli::machine {
 namespace {
@@ -217,6 +218,7 @@ class Addition {
                  (plan_.encrypts ? ", with encrypted networks" : ""));
     Json body;
     if (plan_.encrypts) body["Spec"]["EncryptionConfig"]["EncryptNetworks"] = true;
+    body["DefaultAddrPool"] = options_.choices.address_pools;
     const Status formed = send_entry(0, "/swarm/init", body);
     if (!formed) return fail(formed.error().within(first.name()));
     manager_ = daemons_.front();
@@ -334,6 +336,8 @@ Status add_machines(const Daemon& selected, const Options& options, const String
   const std::optional<std::string>& role = options.choices.role;
   if (role && role != "manager" && role != "worker")
     return fail(ErrorKind::invalid, "--role must be manager or worker");
+  for (const std::string& pool : options.choices.address_pools)
+    SKEP_TRY(model::parse_pool(pool, model::Cluster().subnet_size));
   Machines machines;
   for (const std::string& text : targets) {
     SKEP_TRY_ASSIGN(const SshTarget target, SshTarget::parse(text));

@@ -31,6 +31,8 @@ void add_machine_commands(Command root, const Daemon& daemon) {
   add.text("--context-name", options.context_name, "string",
            "Context of the cluster; a new name forms a new cluster (default: the current one, or "
            "\"skep\")");
+  add.list("--default-addr-pool", options.choices.address_pools, "list",
+           "Addresses for a new cluster's overlay networks (default 10.0.0.0/8)");
   add.text("--role", options.choices.role, "string",
            "Role of the joining nodes: \"manager\" or \"worker\" (default: three managers in all)");
 

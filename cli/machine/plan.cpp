@@ -147,6 +147,10 @@ std::string network_problem(const Facts& machine, const Entry& entry, const Clus
 
 Result<Plan> plan_entries(const std::vector<Facts>& machines, const ClusterFacts& cluster,
                           const Choices& choices) {
+  if (!cluster.nodes.empty() && !choices.address_pools.empty())
+    return fail(ErrorKind::invalid,
+                "--default-addr-pool is only for a new cluster; give a network of this one its own "
+                "--subnet");
   Plan plan{.encrypts = cluster.is_encrypted};
   const bool prefers_private = share_private_network(machines, cluster.nodes);
   int64_t managers = count_new_managers(machines, cluster.nodes, choices);

@@ -26,8 +26,9 @@ struct ClusterFacts {
 
 // What the user has chosen.
 struct Choices {
-  std::optional<std::string> role;       // "manager" or "worker"
-  std::optional<std::string> advertise;  // an interface, a subnet or "public"
+  std::optional<std::string> role;           // "manager" or "worker"
+  std::optional<std::string> advertise;      // an interface, a subnet or "public"
+  std::vector<std::string> address_pools{};  // of a new cluster
 };
 
 // The role and address with which one machine joins the cluster. Neither is set for a machine that

@@ -18,6 +18,9 @@ using model::Cidr;
 // New subnets avoid the nodes' routes, except routes with a prefix shorter than this. Those are
 // default routes in effect: VPNs, for example, install 0.0.0.0/1 and 128.0.0.0/1.
 constexpr uint8_t kRoutePrefixMin = 8;
+// A cloud's node often has a route only to its own subnet. It reaches the rest of its private
+// network, and a managed database there, by the default route. Such a network is usually this large.
+constexpr uint8_t kSitePrefix = 16;
 
 // Addresses that a new subnet must avoid.
 struct UsedRange {
@@ -80,7 +83,11 @@ std::optional<Cidr> next_subnet(const model::Cluster& cluster, const std::vector
 }
 
 Result<Cidr> choose_subnet(const store::View& view, const model::Cluster& cluster) {
-  std::vector<UsedRange> used = used_ranges(view);
+  std::vector<UsedRange> used = used_ranges(view), widened = used;
+  for (UsedRange& one : widened) {
+    if (one.is_route) one.range.prefix = std::min(one.range.prefix, kSitePrefix);
+  }
+  if (const auto subnet = next_subnet(cluster, widened)) return *subnet;
   if (const auto subnet = next_subnet(cluster, used)) return *subnet;
   for (const Cidr pool : pools_of(cluster)) {
     std::erase_if(used, [&](const UsedRange& one) {

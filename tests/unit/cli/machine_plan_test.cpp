@@ -63,6 +63,12 @@ TEST_CASE("a cluster gets one manager or three, also over several runs") {
   CHECK(planned({one, two, three}, {}, {.role = "worker"}) == "10.1.0.1* 10.1.0.2 10.1.0.3");
 }
 
+TEST_CASE("only a new cluster takes an address pool") {
+  const Choices pool{.address_pools = {"10.200.0.0/16"}};
+  CHECK(planned({surveyed(2)}, {}, pool) == "10.1.0.2*");
+  CHECK_THAT(planned({surveyed(2)}, formed_by_m1(), pool), Catch::Contains("only for a new"));
+}
+
 TEST_CASE("a machine advertises the address at which ssh arrives, unless another is chosen") {
   const Facts both = surveyed(1, "interface=eth1 10.2.0.1", "203.0.113.1");
   CHECK(planned({both}) == "encrypted 203.0.113.1*");

@@ -73,6 +73,7 @@ TEST_CASE("ingress avoids the first node's routes, unless they cover every subne
   CHECK(ingress_beside({}) == "10.0.0.0/24");
   CHECK(ingress_beside({cidr("10.0.0.0/16")}) == "10.1.0.0/24");
   CHECK(ingress_beside({cidr("10.0.0.0/8"), cidr("10.0.0.64/26")}) == "10.0.1.0/24");
+  CHECK(ingress_beside({cidr("10.0.7.0/24")}) == "10.1.0.0/24");  // a database may be at 10.0.0.5
   CHECK(ingress_beside({cidr("10.0.0.0/9"), cidr("10.128.0.0/9")}) == "10.0.0.0/24");
 }
 
