@@ -23,6 +23,7 @@ constexpr size_t kProtectedIdPrefixMin = 4;
 // stored tasks and volumes. It keeps a host name within 255 bytes even after
 // store::hostname_suffix() is appended.
 constexpr size_t kClaimedNameBytesMax = 248;
+constexpr size_t kStorageNodeBytesMax = 256;  // of skep.volume/1's node_info
 constexpr size_t kTopologySegmentsMax = 16;
 
 // Removes overlong names from `claimed`, the description that a node has sent of itself. Returns
@@ -35,7 +36,7 @@ bool drop_long_names(const model::Node& node, model::NodeDescription& claimed) {
       if (is_long(key) || is_long(value)) return true;
     }
     return driver.topology.size() > kTopologySegmentsMax || is_long(driver.name) ||
-           is_long(driver.id) || is_long(driver.storage_node);
+           is_long(driver.id) || driver.storage_node.size() > kStorageNodeBytesMax;
   });
   dropped += std::erase_if(claimed.shared_drivers, is_long);
   dropped += std::erase_if(claimed.resources.generic, [&](const model::GenericResource& unit) {

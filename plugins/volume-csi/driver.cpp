@@ -36,6 +36,7 @@ constexpr const char* kConfigSchema = R"({
 
 constexpr std::chrono::seconds kProbeTimeout{4};  // skep waits 5 s for a probe
 constexpr size_t kSegmentsMax = 16;
+constexpr size_t kNodeIdBytesMax = 256;  // as CSI's specification allows
 
 // Removes an option that is meant for this driver, and returns its value; empty if it is absent.
 std::string take_option(sdk::TextMap& options, const char* name) {
@@ -222,9 +223,9 @@ class CsiVolumes final : public sdk::VolumeDriver {
     if (const std::scoped_lock lock(identity_lock_); identity_) return *identity_;
     const auto reply = node_.call<csi::NodeGetInfoResponse>("Node/NodeGetInfo");
     const sdk::VolumeNode own{reply.node_id(), map_of(reply.accessible_topology().segments())};
-    node_.check_reply(
-        !own.node.empty() && own.node.size() <= SKEP_ID_MAX && own.topology.size() <= kSegmentsMax,
-        "NodeGetInfo");
+    node_.check_reply(!own.node.empty() && own.node.size() <= kNodeIdBytesMax &&
+                          own.topology.size() <= kSegmentsMax,
+                      "NodeGetInfo");
     const std::scoped_lock lock(identity_lock_);
     identity_error_.clear();
     return identity_.emplace(own);

@@ -250,8 +250,8 @@ typedef struct skep_volume_1 {
   /* Returns this node's name for attach and fence.
    *
    * Reply VolumeNode:
-   *   node       id    The driver's own name for this node.
-   *   topology?  map   The node's location, in driver-specific terms; at most 16 segments.
+   *   node       text 1..256  The driver's own name for this node.
+   *   topology?  map          The node's location, in the driver's terms; at most 16 segments.
    * Errors:
    *   PRECONDITION  the driver waits for something, such as a service of the cluster; the node gets
    *                 no new volumes of it, and the host keeps asking
@@ -263,7 +263,7 @@ typedef struct skep_volume_1 {
    * Request AttachVolume:
    *   volume    id
    *   handle    json
-   *   node      id         The name that node_info returned on that node.
+   *   node      text 1..256  The name that node_info returned on that node.
    *   epoch?    epoch = 0
    *   secrets?  secrets
    * Reply:
@@ -279,7 +279,7 @@ typedef struct skep_volume_1 {
    * Request DetachVolume:
    *   volume   id
    *   handle   json
-   *   node     id
+   *   node     text 1..256
    *   epoch?   epoch = 0
    *   force?   bool       Detach even if the node has not released it.
    *   fenced?  bool       The node is known not to write any more.

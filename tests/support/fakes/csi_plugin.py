@@ -2,7 +2,7 @@
 
 STORE has the generated csi_pb2.py, and a folder in volumes/ for each volume. Attaching makes a hard link to the disk,
 which the node mounts. Detaching is a true fence: it shrinks that link's loop device, so that all its I/O fails.
-Each node is a zone. A volume with the parameter `locked` needs the secret password=sesame.
+Each node is a zone, and its id is as long as CSI allows. A volume with the parameter `locked` needs the secret password=sesame.
 
 The file STORE/faults/METHOD makes a method misbehave. It holds "nothing", "hang", "garbage" or "crash". If
 ControllerUnpublishVolume does nothing, any number of nodes can attach a disk. The next call that finds the file
@@ -105,7 +105,7 @@ class Plugin:
         pass
 
     def NodeGetInfo(self, _):
-        return csi.NodeGetInfoResponse(node_id=self.node, accessible_topology={"segments": as_pairs(zone=self.node)})
+        return csi.NodeGetInfoResponse(node_id=self.node.ljust(256, "_"), accessible_topology={"segments": as_pairs(zone=self.node)})
 
     def CreateVolume(self, request):
         folder, size = self.store / "volumes" / request.name, request.capacity_range.required_bytes or DEFAULT_BYTES
@@ -133,14 +133,14 @@ class Plugin:
 
     def ControllerPublishVolume(self, request):
         folder = self.folder(request)
-        if not (link := next(folder.glob(f"on-{request.node_id}-*"), None)):
+        if not (link := next(folder.glob(f"on-{request.node_id.rstrip('_')}-*"), None)):
             require(not any(folder.glob("on-*")) or self.fault("ControllerUnpublishVolume") == "nothing",
                     "FAILED_PRECONDITION", "it is attached to another node")
-            os.link(folder / "disk", link := folder / f"on-{request.node_id}-{uuid.uuid4()}")
+            os.link(folder / "disk", link := folder / f"on-{request.node_id.rstrip('_')}-{uuid.uuid4()}")
         return csi.ControllerPublishVolumeResponse(publish_context=as_pairs(link=link.name))
 
     def ControllerUnpublishVolume(self, request):
-        for link in self.folder(request).glob(f"on-{request.node_id}-*"):
+        for link in self.folder(request).glob(f"on-{request.node_id.rstrip('_')}-*"):
             sever(link)
             link.unlink()
 
