@@ -64,6 +64,16 @@ std::set<std::string> main_process_children(int64_t pid) {
   return children;
 }
 
+// Whether the process, a folder of /proc, has made its event loop.
+bool has_event_loop(const std::string& process) {
+  std::error_code gone, closed;
+  for (std::filesystem::directory_iterator at(process + "/fd", gone), end; !gone && at != end;
+       at.increment(gone)) {
+    if (std::filesystem::read_symlink(at->path(), closed) == "anon_inode:[eventpoll]") return true;
+  }
+  return false;
+}
+
 }  // namespace
 
 ContainerController::ContainerController(NodeContext& node, ContainerOwner& owner,
@@ -192,15 +202,19 @@ asio::awaitable<Result<ContainerController::Reload>> ContainerController::reload
   // The open file belongs to the present address space, and so reads as empty after an exec.
   std::ifstream maps("/proc/" + std::to_string(state.pid) + "/maps");
   SKEP_CO_TRY(co_await node_.runtime.signal(id_, std::to_string(signal)));
-  // The program has accepted the files if it starts a new worker. It gets more time for that while
-  // it has no handler, because it is then still reading them.
+  // The program has accepted the files once a new worker waits for events. It is still reading them
+  // while it has no handler, or in a new worker, as HAProxy does from 3.1 on. It then gets more time.
   const base::MonoTime sent = base::mono_time();
   for (bool overdue = false; !overdue;) {
     co_await changed().changed_within(kHandlerPause);
-    overdue = base::mono_time() - sent >
-              (catches_signal(state.pid, signal) ? kHandlerWaitMax : kLoadWaitMax);
-    if (!std::ranges::includes(workers, main_process_children(state.pid)))
-      co_return Reload::accepted;
+    const auto waited = base::mono_time() - sent;
+    bool is_reading = !catches_signal(state.pid, signal);
+    for (const std::string& child : main_process_children(state.pid)) {
+      if (workers.contains(child)) continue;
+      if (has_event_loop(child)) co_return Reload::accepted;
+      is_reading = true;
+    }
+    overdue = waited > (is_reading ? kLoadWaitMax : kHandlerWaitMax);
   }
   co_return maps.peek() == std::ifstream::traits_type::eof() ? Reload::rejected : Reload::ignored;
 }

@@ -113,12 +113,15 @@ tl::unexpected<Error> acme_failure(const std::string& output) {
     return at == std::string::npos ? "" : model::split(output.substr(at + start.size()), '\n')[0];
   };
   if (const std::string detail = rest_of_line("\"detail\": \""); !detail.empty()) {
+    const std::string words = model::replace_all(detail.substr(0, detail.rfind('"')), "\\", "");
+    // Let's Encrypt prefers IPv6, which the leader may lack, and begins with the address that it has tried.
+    const bool is_about_ipv6 = std::ranges::count(model::split(words, ' ')[0], ':') > 2;
     const bool limited = output.find("acme:error:rateLimited") != std::string::npos;
-    return fail(
-        detail.starts_with(kBusyWords) ? ErrorKind::unavailable
-        : limited                      ? ErrorKind::exhausted
-                                       : ErrorKind::denied,
-        "the CA says: " + model::replace_all(detail.substr(0, detail.rfind('"')), "\\", ""));
+    return fail(detail.starts_with(kBusyWords) ? ErrorKind::unavailable
+                : limited                      ? ErrorKind::exhausted
+                                               : ErrorKind::denied,
+                (is_about_ipv6 ? "correct or remove the name's AAAA record; " : "") +
+                    ("the CA says: " + words));
   }
   const std::string why = rest_of_line(" failed: ");  // in libcurl's words
   if (why.starts_with("SSL peer certificate"))
@@ -193,7 +196,8 @@ Status check_name(const AcmeJob& job) {
     if (response && response->find("skep." + job.keys.thumbprint) == std::string::npos) {
       return fail(ErrorKind::precondition,
                   "the name points to " + address +
-                      ", where another server answers on port 80; correct its DNS record");
+                      ", where another server answers on port 80; correct its " +
+                      (address.find(':') == address.npos ? "DNS" : "AAAA") + " record");
     }
     answered = answered || response.has_value();
   }

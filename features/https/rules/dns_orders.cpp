@@ -8,6 +8,7 @@
 
 #include "core/base/printable.hpp"
 #include "core/base/text.hpp"
+#include "core/base/url.hpp"
 #include "core/requests/system_jobs.hpp"
 #include "core/rules/image_reference.hpp"
 #include "features/https/rules/certificates.hpp"
@@ -18,18 +19,17 @@ namespace {
 constexpr size_t kDnsJobsMax = 4;                     // at once
 constexpr std::chrono::minutes kDnsOrderTimeMax{30};  // some providers take 20 to publish a record
 
-// lego 5 wants its flags after the command, and lego 4 before it. They also differ in the names of
-// the binding's flags, and in where they look for the account's key.
+// lego 5 has no way to register a key that it hasn't made, so each order would create an account.
+// The script knows it by the flags, which it takes only after the command.
+constexpr int kOtherLegoStatus = 64;
 constexpr const char* kJobScript = R"sh(set -e
 account=$LEGO_PATH/accounts/$ACCOUNT
 mkdir -p "$account/keys"
-for folder in "$account" "$account/keys"; do cp /run/secrets/account.key "$folder/${account##*/}.key"; done
+cp /run/secrets/account.key "$account/keys/${account##*/}.key"
 PATH=/:$PATH
-case $(lego --help) in
-  *--accept-tos*) set -- "$@" ${EAB_ID:+--eab --kid "$EAB_ID" --hmac "$EAB_KEY"} run ;;
-  *) set -- run "$@" ${EAB_ID:+--eab --eab.kid "$EAB_ID" --eab.hmac "$EAB_KEY"} ;;
-esac
-lego "$@" >&2
+help=$(lego --help)
+case $help in *--accept-tos*) ;; *) exit 64 ;; esac
+lego "$@" ${EAB_ID:+--eab --kid "$EAB_ID" --hmac "$EAB_KEY"} run >&2
 for file in "$LEGO_PATH"/certificates/*.crt; do
   case $file in *.issuer.crt) ;; *) cat "$file" ;; esac
 done
@@ -45,8 +45,8 @@ model::ServiceSpec job_spec(const std::string& name, const model::HttpsSettings&
                     settings.dns_provider};
   for (const std::string& one : settings.dns_resolvers)
     container.args.insert(container.args.end(), {"--dns.resolvers", one});
-  const std::string server =
-      model::replace_all(model::split(settings.directory, '/').at(2), ":", "_");
+  const std::string server = model::replace_all(
+      model::parse_url(settings.directory).value_or(model::Url()).server, ":", "_");
   container.env = {"LEGO_PATH=/tmp/lego", "ACCOUNT=" + server + "/" + settings.email};
   if (!settings.directory_ca.empty())
     container.env.emplace_back("LEGO_CA_CERTIFICATES=/run/secrets/roots.pem");
@@ -71,6 +71,9 @@ std::optional<DnsStep> step_of_order(const store::View& view, const model::Certi
   } else if (status.state == model::TaskState::complete) {
     step.kind = DnsStep::Kind::collect;
     step.key_pem = key->spec.data;
+  } else if (status.container && status.container->exit_code == kOtherLegoStatus) {
+    step.problem = std::string("skep needs lego 4; run `skep https setup --dns-image ") +
+                   kDefaultLegoImage + "`";
   } else if (status.state == model::TaskState::failed && status.container) {
     // lego's own words may quote a key.
     step.problem =

@@ -212,6 +212,14 @@ def test_a_busy_answer_of_the_ca_is_repeated_at_once(ca):
         assert (folder / "account").exists() and (folder / "order").exists()
 
 
+def test_a_forgotten_aaaa_record_is_named(ca):
+    failed = '{\n "type": "urn:ietf:params:acme:error:unauthorized",\n "detail": "2001:db8::1: Invalid response from http://six.test/: 404"\n}'
+    point("six.test", node2.address)
+    with before_uacme(f"case $* in *six.test) echo '{failed}'; exit 2;; esac"):
+        create_site(node1, "six", "six.test")
+        wait_for_problem("six.test", "remove the name's AAAA record; the CA says: 2001:db8::1: Invalid response")
+
+
 class RedirectingCdn(http.server.BaseHTTPRequestHandler):
     """Like Cloudflare with "Always Use HTTPS" and its integrity check."""
 

@@ -84,9 +84,20 @@ def test_a_key_that_the_provider_refuses_is_one_sentence_and_a_new_one_is_tried_
 
 
 @after(test_the_guide_is_followed)
+def test_lego_5_is_refused_with_the_way_back(ca):
+    images.push("nginx", "goacme/lego:v5", {"Entrypoint": ["/lego"], "Cmd": None},
+                {"/lego": '#!/bin/sh\n[ "$1" = --help ] && echo "COMMANDS: run"\n'})
+    node1.skep("https setup --dns-domain '*.home.example.com' --dns-domain example.com --dns-image goacme/lego:v5")
+    create_site(node1, "five", "five.example.com")
+    said = eventually(lambda: listed(node1, "five.example.com")["Problem"], Matching("needs lego 4; run `skep .*`"))
+    node1.skep(said.split("`")[1].removeprefix("skep "))
+    served("five.example.com", ca.root, within_s=50)
+
+
+@after(test_the_guide_is_followed)
 def test_bad_settings_are_refused(ca, tmp_path):
     (tmp_path / "keys").write_text("a token\n")
-    assert "token" not in node1.skep("https setup --dns-keys", tmp_path / "keys", fails="line 1 .* isn't NAME=VALUE")
+    assert "token" not in node1.skep("https setup --dns-keys", tmp_path / "keys", fails="keys:1: expected NAME=VALUE")
     node1.skep("https setup --dns-image nowhere/lego", fails="can't find the digest of nowhere/lego")
     node1.skep("https setup --dns ''", fails="clear both")
     node1.skep("https setup --dns 'a; id' --dns-keys ''", fails="isn't the name of a provider")

@@ -12,11 +12,12 @@ import time
 import pytest
 
 import images
-from harness import Matching, curl, eventually, node1, node2, run_in
+from harness import TREE, Matching, curl, eventually, needs, node1, node2, run_in
 from sites import PROXY, Sites, Visitor, deploy, echoes, push_site, site
 from traffic import OUTSIDE, OUTSIDE_ADDRESS, inside
 
 pytestmark = [pytest.mark.endurance, pytest.mark.cluster(2)]
+NEWER_PROXY = TREE / "out/newer-proxy/image.tar.gz"
 TCP_REPAIR = 19  # with this option, a socket closes without telling its peer
 
 
@@ -288,3 +289,20 @@ def test_a_program_on_port_80_of_a_node_is_reported(sites):
         deploy("shop", web=site("web", "shop.test:8000"))
         sites.wait_for("shop.test")
         eventually(lambda: node1.skep("status", check=False), Matching("node2 doesn't serve port 80/tcp"))
+
+
+@needs(NEWER_PROXY)
+def test_files_that_a_newer_haproxys_worker_rejects_late_dont_count_as_loaded(sites):
+    """From 3.1 on, HAProxy starts the worker first, which then reads the files."""
+    node1.skep("image push -i", NEWER_PROXY, "haproxy:newer")
+    node1.skep("https setup --image haproxy:newer")
+    eventually(lambda: [task["Spec"]["ContainerSpec"]["Image"] for task in node1.running(PROXY)], [Matching("haproxy:newer")])
+    pid = node1.running(PROXY)[0]["Status"]["ContainerStatus"]["PID"]
+    serial, folder = sites.serial("www.shop.test"), f"/proc/{pid}/root" + "/run/secrets"
+    node1.shell(f"""cp -aL {folder} {node1.folder}/files; mount -N {pid} -t tmpfs copy /run/secrets; cp -a {node1.folder}/files/. {folder}
+                    echo 'while os.clock() < 1 do end; error("late")' >{folder}/proxy.lua""")
+    node1.skep("https renew www.shop.test")
+    eventually(lambda: node1.skep("https ls", check=False), Matching("HAProxy rejects them"))
+    node1.run("umount -N", pid, "/run/secrets")
+    eventually(lambda: sites.serial("www.shop.test") != serial)
+    eventually(lambda: "rejects" not in node1.skep("https ls"))
