@@ -53,9 +53,17 @@ for one in $SKEP_UP; do find_server "$one" >/dev/null; done
 constexpr const char* kLexiconScript = R"py(import json, os, subprocess, sys
 (provider, ttl, age), name = sys.argv[1:], os.environ["SKEP_ADDRESS"]
 up, down = (set(os.environ[one].split()) for one in ("SKEP_UP", "SKEP_DOWN"))
+zone = name  # lexicon finds the zone of a name, but not for RFC 2136
+if provider == "ddns":
+    import dns.message, dns.query
+    server = os.environ.get("LEXICON_DDNS_DDNS_SERVER") or sys.exit("The keys must set LEXICON_DDNS_DDNS_SERVER.")
+    said = dns.query.tcp(dns.message.make_query(name, "SOA"), server, timeout=10)
+    if not said.answer + said.authority:
+        sys.exit(f"That server has no zone for {name}.")
+    zone = (said.authority + said.answer)[0].name.to_text(omit_final_dot=True)
 
 def lexicon(action, *more):
-    done = subprocess.run(["lexicon", provider, action, name, "A", "--name", name, "--output", "JSON", *more],
+    done = subprocess.run(["lexicon", provider, action, zone, "A", "--name", name, "--output", "JSON", *more],
                           stdout=subprocess.PIPE, text=True)
     if done.returncode:
         sys.exit(f"{done.stdout}lexicon can't {action} the name's records.")
