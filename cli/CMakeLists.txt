@@ -71,6 +71,7 @@ target_include_directories(skep PRIVATE ${CMAKE_SOURCE_DIR})
 target_link_libraries(skep PRIVATE skep_cli_import skep_cli_machine skep_cli_stack)
 skep_warnings(skep)
 if(SKEP_CLIENT)
+  install(TARGETS skep COMPONENT client)
   return()
 endif()
 

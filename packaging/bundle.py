@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
-"""bundle.py SYSROOT TRIXIE TREE: puts the programs of the table archive/programs into TREE, so that they run from there.
+"""bundle.py SYSROOT SID TREE: puts the programs of the table archive/programs into TREE, so that they run from there.
 
 pack.py uses this module for the archive, whose tree is installed as /opt/skep. `./dev --bundled` runs it as a program.
-SYSROOT and TRIXIE are what tools/sysroot.sh has unpacked, of this machine's release and of Debian 13.
+SYSROOT and SID are what tools/sysroot.sh has unpacked, of this machine's release and of Debian unstable.
 
-Programs come with all their libraries but the C and C++ runtimes (decision 0126). Debian 13's libraries don't work with
-Debian 12's glibc, so a program of Debian 13 that needs any, or a newer glibc, also brings that glibc (decision 0153).
+Programs come with all their libraries but the C and C++ runtimes (decision 0126). The libraries of Debian unstable don't
+work with Debian 12's glibc, so a program from there that needs any, or a newer glibc, also brings that glibc (decision 0153).
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -22,7 +22,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 # The machine's own: its NSS modules need them, and so do the drivers that were compiled on it.
 RUNTIME_PACKAGES = ("libc6", "libgcc-s1", "libstdc++6")
 PROMISED_GLIBC = (2, 36)
-TRIXIE_LIBRARIES = "lib/trixie"  # below the tree
+SID_LIBRARIES = "lib/sid"  # below the tree
 
 
 class Package(typing.NamedTuple):
@@ -108,27 +108,27 @@ def add_libraries(tree, plugins_path, sysroot, binaries):
     return sysroot.copy_libraries(binaries, tree / "lib")
 
 
-def add_libraries_and_glibc(tree, place, trixie, programs):
+def add_libraries_and_glibc(tree, place, sid, programs):
     """Returns the Package of each added file. The paths are absolute, because runc runs from a copy in memory."""
-    added = trixie.copy_libraries(programs, tree / TRIXIE_LIBRARIES, without=())
+    added = sid.copy_libraries(programs, tree / SID_LIBRARIES, without=())
     for file in programs:
         loader = pathlib.Path(output("patchelf", "--print-interpreter", file).strip()).name
-        trixie.patch(file, "--set-interpreter", f"{place}/{TRIXIE_LIBRARIES}/{loader}")
-        trixie.patch(file, "--force-rpath", "--set-rpath", f"{place}/{TRIXIE_LIBRARIES}")
+        sid.patch(file, "--set-interpreter", f"{place}/{SID_LIBRARIES}/{loader}")
+        sid.patch(file, "--force-rpath", "--set-rpath", f"{place}/{SID_LIBRARIES}")
     return added
 
 
-def bundle(tree, place, sysroot, trixie):
+def bundle(tree, place, sysroot, sid):
     """Adds the programs to `tree`, and the libraries of all binaries in it, so that they run once it is at `place`.
 
     Returns the Package of each added file, and the version of glibc that the machine must have.
     """
     added = add_programs(tree, sysroot, "own")
     added |= add_libraries(tree, f"{place}/lib", sysroot, binaries_in(tree))
-    newer = add_programs(tree, trixie, "trixie")
-    apart = [file for file in newer if trixie.libraries_of(file) or needed_glibc(file) > PROMISED_GLIBC]
+    newer = add_programs(tree, sid, "sid")
+    apart = [file for file in newer if sid.libraries_of(file) or needed_glibc(file) > PROMISED_GLIBC]
     glibc = needed_glibc(*(file for file in binaries_in(tree) if file not in apart))
-    return added | newer | add_libraries_and_glibc(tree, place, trixie, apart), glibc
+    return added | newer | add_libraries_and_glibc(tree, place, sid, apart), glibc
 
 
 if __name__ == "__main__":

@@ -17,11 +17,18 @@ die() { echo "$1" >&2; exit 1; }
 has() { command -v "$1" >/dev/null; }
 sha256_of() { if has sha256sum; then sha256sum; else shasum -a 256; fi <"$1" | cut -d' ' -f1; }
 
+macos_min=15  # that of the machine which builds the release
+
 own_system() {
+  kind=linux
+  getconf GNU_LIBC_VERSION >/dev/null 2>&1 || kind=client  # as on Alpine
   case $(uname -sm) in
-    'Linux x86_64') echo linux-amd64 ;;
-    'Linux aarch64') echo linux-arm64 ;;
-    'Darwin arm64') echo macos-arm64 ;;
+    'Linux x86_64') echo $kind-amd64 ;;
+    'Linux aarch64') echo $kind-arm64 ;;
+    'Darwin arm64')
+      [ "$(sw_vers -productVersion | cut -d. -f1)" -ge $macos_min ] || die "skep needs macOS $macos_min or later."
+      echo macos-arm64
+      ;;
     *) die "There is no skep for $(uname -sm): use Linux on amd64 or arm64, or a Mac with Apple silicon." ;;
   esac
 }
@@ -71,7 +78,8 @@ link_command() {
 main() {
   [ $# -le 2 ] && [ "${1-}" = "$(echo "${1-}" | grep -E '^v?[0-9][0-9a-z.-]*$')" ] || die "Usage: install.sh [VERSION], as in install.sh 1.0.0"
   [ -n "$releases" ] || die "skep isn't published yet, so nothing can be downloaded: build its archive with ./dev package."
-  system=${2:-$(own_system)} version=${1-}
+  system=${2:-$(own_system)}
+  version=${1-}
   mkdir -p "$folder"
   work=$(mktemp -d "$folder/.download.XXXXXX")
   trap 'rm -rf "$work"' EXIT

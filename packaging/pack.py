@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""pack.py BUILD SYSROOT TRIXIE OUT: packs a build folder into OUT, as a Debian package, an archive and the SDK's archive.
+"""pack.py BUILD CLIENT SYSROOT SID OUT: packs a build folder into OUT, as a Debian package, an archive and the SDK's archive.
 
-The archive holds the Debian package's files, and the programs and libraries that bundle.py adds from SYSROOT and TRIXIE.
-The SDK's archive has what `./dev sdk` installs, and the libraries of its programs. Each archive comes with a .sha256.
+The archive holds the Debian package's files, and the programs and libraries that bundle.py adds from SYSROOT and SID.
+The SDK's archive has what `./dev sdk` installs, and the libraries of its programs. CLIENT is the build folder of the static
+client, which gets an archive too. Each archive comes with a .sha256.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -22,13 +23,15 @@ import time
 
 from bundle import HERE, PROMISED_GLIBC, Package, Sysroot, add_libraries, binaries_in, bundle, copy, files_in, output
 
-BUILD, SYSROOT, TRIXIE, OUT = (pathlib.Path(path).resolve() for path in sys.argv[1:])
+BUILD, CLIENT, SYSROOT, SID, OUT = (pathlib.Path(path).resolve() for path in sys.argv[1:])
 OWN = Sysroot(SYSROOT)
 ARCHITECTURE = OWN.architecture
 # The packages whose code is in our own binaries: libraries of headers, containerd's .proto files, and what the static
 # program skep-log links. These are patterns, because some names have a version.
 COMPILED_IN = ("libboost1.*[0-9]-dev", "libcli11-dev", "libexpected-dev", "libtomlplusplus-dev", "libutfcpp-dev",
                "libvalijson-dev", "nlohmann-json3-dev", "golang-github-containerd-containerd-dev", "libc6-dev", "zlib1g-dev")
+IN_CLIENT = ("libacl1", "libarchive13*", "libbz2-1.0", "libfmt-dev", "liblz4-1", "liblzma5", "libnettle8*", "libssl3*", "libstdc++6",
+             "libxxhash0", "libyaml-0-2", "libzstd1")
 # The last enumerator. It isn't asked of skepd, which may be built for another processor.
 FEATURE_LEVEL = re.search(r"enum class FeatureLevel[^}]* = (\d+),", (HERE / "../core/model/feature_level.hpp").read_text())[1]
 
@@ -88,8 +91,8 @@ def checksums(files, folder):
     return "".join(f"{hashlib.sha256(file.read_bytes()).hexdigest()}  {file.relative_to(folder)}\n" for file in files)
 
 
-def install(component, tree):
-    output("env", f"DESTDIR={tree.parent}", "cmake", "--install", BUILD, "--prefix", f"/{tree.name}", "--strip", "--component", component)
+def install(component, tree, build=BUILD):
+    output("env", f"DESTDIR={tree.parent}", "cmake", "--install", build, "--prefix", f"/{tree.name}", "--strip", "--component", component)
 
 
 def write_archive(work, name, members):
@@ -109,13 +112,24 @@ def pack_sdk(work, version):
     shutil.rmtree(tree)
 
 
+def pack_client(work: pathlib.Path, version: str) -> None:
+    tree = work / "client/skep"
+    install("client", tree, CLIENT)
+    copy(HERE / "../LICENSE", tree / "LICENSE")
+    linked = [OWN.packages[name] for pattern in IN_CLIENT for name in fnmatch.filter(OWN.packages, pattern)]
+    for about, licence in linked:
+        copy(licence, tree / "share/licenses" / about["Package"])
+    add_notices(tree, {}, add_licences_of_compiled_in(tree) + [row_of("(compiled in)", one.about) for one in linked])
+    write_archive(work, f"skep-{version}-client-{ARCHITECTURE}.tar.gz", ["-C", tree.parent, tree.name])
+
+
 def pack(work):
     tree, version = work / "skep", (BUILD / "skep-version").read_text()
     install("node", tree)
     embedded = add_licences_of_compiled_in(tree) + rows_of_page() + rows_of_proxy(tree)
     output(HERE / "deb.sh", tree, SYSROOT, version, ARCHITECTURE, cwd=work)
     install("archive", tree)
-    origins, glibc = bundle(tree, "/opt/skep", OWN, Sysroot(TRIXIE))
+    origins, glibc = bundle(tree, "/opt/skep", OWN, Sysroot(SID))
     add_notices(tree, origins, embedded)
     contents = checksums(files_in(tree), tree)
     (tree / "SHA256SUMS").write_text(contents)
@@ -125,6 +139,7 @@ def pack(work):
     members = ["skep/release", *sorted(f"skep/{name}" for name in os.listdir(tree) if name != "release")]
     write_archive(work, f"skep-{version}-linux-{ARCHITECTURE}.tar.gz", members)
     pack_sdk(work, version)
+    pack_client(work, version)
     for file in sorted(work.glob("skep[-_]*")):
         print(file.replace(OUT / file.name))
     if glibc > PROMISED_GLIBC:

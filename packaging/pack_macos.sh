@@ -1,5 +1,6 @@
 #!/bin/sh
 # Builds the client on a Mac, and packs it with Homebrew's libraries as out/package/skep-VERSION-macos-arm64.tar.gz.
+# Those need this version of macOS or a later one, so the client does too.
 # SPDX-License-Identifier: Apache-2.0
 set -eu
 cd "$(dirname "$0")/.."
@@ -8,7 +9,8 @@ linked='fmt libarchive libb2 libyaml lz4 openssl@3 xz zstd' compiled_in='boost c
 brew install --quiet cmake dylibbundler ninja $linked $compiled_in
 
 # Homebrew keeps libarchive apart. Its other libraries are newer than those that we test with, and may give new warnings.
-cmake --preset client -DSKEP_UNITS=ON -DCMAKE_PREFIX_PATH="$(brew --prefix libarchive);$(brew --prefix)" \
+cmake --preset client -DSKEP_UNITS=ON -DCMAKE_OSX_DEPLOYMENT_TARGET="$(sw_vers -productVersion | cut -d. -f1).0" \
+  -DCMAKE_PREFIX_PATH="$(brew --prefix libarchive);$(brew --prefix)" \
   -DCMAKE_CXX_FLAGS="-w -DFMT_DEPRECATED_HEAVY_CORE -isystem $(brew --prefix)/include"
 cmake --build --preset client
 

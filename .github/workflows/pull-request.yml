@@ -18,11 +18,11 @@ jobs:
     steps:
       - name: Install what the checkout and ./dev need
         run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git sudo
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
           fetch-depth: 0  # the linters tell new files by the history
-      - uses: mamba-org/setup-micromamba@v2  # for ruff and the other programs that Debian lacks
+      - uses: mamba-org/setup-micromamba@v3  # for ruff and the other programs that Debian lacks
         with:
           init-shell: none
           micromamba-binary-path: /usr/local/bin/micromamba  # where the ordinary user finds it

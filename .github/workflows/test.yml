@@ -14,11 +14,11 @@ jobs:
     runs-on: [self-hosted, linux, debian]
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
           fetch-depth: 0  # the linters tell new files by the history
-      - uses: mamba-org/setup-micromamba@v2  # for ruff and the other programs that Debian lacks
+      - uses: mamba-org/setup-micromamba@v3  # for ruff and the other programs that Debian lacks
         with:
           init-shell: none
       - run: .ci/run

@@ -193,7 +193,7 @@ Status install(const fs::path& source, const fs::path& target) {
 Status install_bundled(const Layout& layout, const fs::path& lib) {
   const std::pair<fs::path, fs::path> folders[] = {
       {".", layout.library_dir()},
-      {"trixie", layout.library_dir() / "trixie"},
+      {"sid", layout.library_dir() / "sid"},
       {"skep/bundled", layout.bundled_dir()},
       {"skep/bundled/cni", layout.bundled_dir() / "cni"},
       {"skep/playground", layout.tools_dir()}};

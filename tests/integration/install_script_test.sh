@@ -15,7 +15,7 @@ mkdir -p site/latest machine
 publish() {
   local place=site/download/v$1 system
   mkdir -p "$place" skep/bin
-  for system in linux-amd64 linux-arm64 macos-arm64; do
+  for system in linux-amd64 linux-arm64 client-amd64 macos-arm64; do
     printf '#!/bin/sh\n%s\n' "${2:-echo $1 $system}" | install /dev/stdin skep/bin/skep
     tar -czf "$place/skep-$1-$system.tar.gz" skep
     echo "not this one" >"$place/skep-sdk-$1-$system.tar.gz"
@@ -30,6 +30,7 @@ on() {
   PATH=$work/machine:$PATH sh -s -- "${@:2}" <"$script"
 }
 installed() { "$HOME/.local/bin/skep"; }
+printf '#!/bin/sh\necho "${MACOS:-15.8}"\n' | install /dev/stdin machine/sw_vers
 
 python3 -u -m http.server --bind 127.0.0.1 --directory site 0 >server.log 2>&1 &
 server=$!
@@ -45,6 +46,10 @@ expect_match 'To use it, run: export PATH=' on 'Linux x86_64'
 expect '1.1.0-rc1 linux-amd64' installed
 on 'Linux aarch64' v1.0.0
 expect '1.0.0 linux-arm64' installed
+ln -s /bin/false machine/getconf  # a system without glibc
+on 'Linux x86_64' 1.0.0
+expect '1.0.0 client-amd64' installed
+rm machine/getconf
 on 'Darwin arm64' 1.0.0
 expect '1.0.0 macos-arm64' installed
 
@@ -57,6 +62,7 @@ expect 1 grep -c 'GET /download/v1.0.0/skep-1.0.0-linux-amd64' server.log
 # No failure changes or leaves anything.
 before=$(ls -A "$folder")
 refuses 'There is no skep for Linux riscv64' on 'Linux riscv64'
+MACOS=14.7 refuses 'needs macOS 15 or later' on 'Darwin arm64'
 refuses '^Usage' on 'Linux x86_64' --help
 refuses "Can't download .*/v9.9.9/" on 'Linux x86_64' 9.9.9
 publish 1.2.0
@@ -72,7 +78,7 @@ expect '1.0.0 macos-arm64' installed
 
 # A machine without curl uses wget.
 mkdir few
-ln -s $(type -P cut grep gzip head install ln mkdir mktemp mv rm sh sha256sum tar wget) few
+ln -s $(type -P cut getconf grep gzip head install ln mkdir mktemp mv rm sh sha256sum tar wget) few
 PATH=$work/few on 'Linux x86_64' 1.1.0-rc1
 expect '1.1.0-rc1 linux-amd64' installed
 

@@ -28,13 +28,6 @@ set_tests_properties(endurance_chaos PROPERTIES PROCESSORS 2)
 # This starts sixteen Ceph clients at once.
 set_tests_properties(endurance_volume_rbd PROPERTIES PROCESSORS 2 TIMEOUT 2400)
 
-# Files that are repeated with containerd 2.
-foreach(name images standalone stored_images streams)
-  file(GLOB file */test_${name}.py)
-  skep_isolated_test(containerd2_${name} 900 ${CMAKE_SOURCE_DIR}/tests/support/with_containerd2.sh ${pytest} ${file})
-  skep_tier(endurance containerd2_${name})
-endforeach()
-
 # Files that are repeated with crun.
 foreach(name confinement oci_runtimes service_settings standalone streams)
   file(GLOB file */test_${name}.py)

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # with_containerd2.sh COMMAND...: runs a test whose nodes find the containerd 2 that ./dev has fetched.
 #
-# The command gets its own mount namespace; the machine stays as it is. Put this script after isolated.sh, not before it.
+# The command gets its own mount namespace; the machine stays as it is.
 # The exit status is the command's, or 77 if that containerd is missing.
 # SPDX-License-Identifier: Apache-2.0
 set -euo pipefail

@@ -49,5 +49,15 @@ class Choice(unittest.TestCase):
         self.assertEqual(choose("containerd", "echo containerd 1.6.8"), ("machine", ""))
 
 
+class EndOfLife(unittest.TestCase):
+    def test_a_series_is_named_once_after_its_last_day_or_if_that_is_unknown(self):
+        rows = ("a\tcontainerd\t2.1.9+ds1-5\tcontainerd (2.1.9+ds1-4)\t-\n" * 2 + "b\tlibssl3\t1:3.99.1\topenssl\t-\n"
+                "c\ttini\t0.19.0-1\ttini\t-\n")
+        said = [subprocess.check_output([SCRIPT.parents[1] / "end_of_life.sh", "/dev/stdin", day], input=rows, text=True).splitlines()
+                for day in ("2026-07-03", "2026-07-04")]
+        unknown = "openssl 3.99 has no row in packaging/archive/support"
+        self.assertEqual(said, [[unknown], ["containerd 2.1 reached its end of life on 2026-07-03", unknown]])
+
+
 if __name__ == "__main__":
     unittest.main()

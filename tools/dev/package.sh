@@ -20,7 +20,9 @@ package() {
     cmake --build "$folder" --parallel "$(nproc)" --target "${programs[@]}" skep-plugin-test
     make_proxy_image "$architecture" "$folder/plugins"
   fi
-  python3 -B packaging/pack.py "$folder" "out/sysroot-$architecture" "out/trixie-$architecture" out/package
+  configure_for "$architecture" "client-$architecture" -DSKEP_CLIENT=ON -DSKEP_STATIC=ON
+  cmake --build "out/client-$architecture" --parallel "$(nproc)" --target skep
+  python3 -B packaging/pack.py "$folder" "out/client-$architecture" "out/sysroot-$architecture" "out/sid-$architecture" out/package
 }
 
 # Runs `package` for both architectures so that the result depends only on the commit and on Debian's packages: in a
@@ -53,6 +55,7 @@ building at the same path on every machine: bubblewrap"
   rm -rf "$work"
   say "the release is in out/release"
   cat out/release/SHA256SUMS
+  packaging/end_of_life.sh out/release/skep-*-linux-amd64.versions.tsv "$(date +%F)"
 }
 
 # make_proxy_image ARCH FOLDER: puts the image of the HTTPS proxy, with Debian 13's current HAProxy, beside the drivers in FOLDER.
@@ -69,17 +72,17 @@ bundled_packages() { awk -v release="$1" '!/^#/ && $2 == release && !seen[$1]++ 
 fetch_sysroot() {
   say "unpacking the current packages for $1 into out/sysroot-$1"
   { grep -oE '[^ ]+-dev\b' <<<"$build_packages$unit_test_packages"; bundled_packages own; } |
-    xargs tools/sysroot.sh own "$1" "out/sysroot-$1" catch2
+    xargs tools/sysroot.sh own "$1" "out/sysroot-$1" catch2 lib{acl1,bz2,lz4,lzma}-dev nettle-dev  # see cmake/static.cmake
 }
 
 pins=packaging/archive/pins
 
-# current_pins ARCH: unpacks the archive's programs from Debian 13 into out/trixie-ARCH, and prints their rows for $pins.
+# current_pins ARCH: unpacks the archive's programs from Debian unstable into out/sid-ARCH, and prints their rows for $pins.
 current_pins() {
   local package about
-  bundled_packages trixie | xargs tools/sysroot.sh trixie "$1" "out/trixie-$1" >&2 || return
-  for package in $(bundled_packages trixie); do
-    about=out/trixie-$1/packages/$package
+  bundled_packages sid | xargs tools/sysroot.sh sid "$1" "out/sid-$1" >&2 || return
+  for package in $(bundled_packages sid); do
+    about=out/sid-$1/packages/$package
     echo "$package $1 $(sed -n 's/^Version: //p' "$about.control") $(<"$about.sha256")"
   done
 }
@@ -87,22 +90,22 @@ current_pins() {
 # fetch_pinned ARCH: unpacks them, and ends ./dev unless they are the pinned ones (decision 0153).
 fetch_pinned() {
   local current others
-  current=$(current_pins "$1") || die "can't fetch the archive's programs from Debian 13"
+  current=$(current_pins "$1") || die "can't fetch the archive's programs from Debian unstable"
   others=$(grep -vxFf $pins <<<"$current") || return 0
-  die "Debian 13 offers these packages, which aren't the ones in $pins:
+  die "Debian unstable offers these packages, which aren't the ones in $pins:
 $others
-If Debian has updated them, run \`./dev pin\` and commit the change. If they are older than the pins, apt's sources lack
-Debian's security updates or are behind. To rebuild an old release, see docs/reference/archive.md#build-it."
+If Debian has updated them, run \`./dev pin\` and commit the change. If they are older than the pins, apt's mirror
+is behind. To rebuild an old release, see docs/reference/archive.md#build-it."
 }
 
-# Pins Debian 13's current packages, for both architectures.
+# Pins the current packages of Debian unstable, for both architectures.
 pin() {
   (($# == 0)) || die "pin takes no arguments"
   local rows
-  rows=$(grep '^#' $pins && current_pins amd64 && current_pins arm64) || die "can't fetch the archive's programs from Debian 13"
+  rows=$(grep '^#' $pins && current_pins amd64 && current_pins arm64) || die "can't fetch the archive's programs from Debian unstable"
   diff $pins - <<<"$rows" && say "the pins are current" && return
   echo "$rows" >$pins
-  say "renewed $pins; Debian's changelogs are in out/trixie-amd64/root/usr/share/doc. Now run ./dev --bundled test"
+  say "renewed $pins; Debian's changelogs are in out/sid-amd64/root/usr/share/doc. Now run ./dev --bundled test"
 }
 
 # From now on, whatever runs as root finds the archive's programs in place of the machine's.
@@ -113,18 +116,23 @@ use_bundled_programs() {
   fetch_pinned "$architecture"
   fetch_sysroot "$architecture"
   rm -rf out/bundled
-  packaging/bundle.py "out/sysroot-$architecture" "out/trixie-$architecture" out/bundled
+  packaging/bundle.py "out/sysroot-$architecture" "out/sid-$architecture" out/bundled
   root_wrapper=("$PWD/tests/support/with_bundled.sh")
+}
+
+# configure_for ARCH NAME CMAKE_OPTION...: an optimised build in out/NAME, with the libraries of out/sysroot-ARCH.
+configure_for() {
+  local -A processors=([amd64]=x86_64 [arm64]=aarch64)
+  install_missing "$build_packages$cross_packages"
+  configure_variant "${@:2}" -DSKEP_OPTIMIZE="${SKEP_OPTIMIZE:-ON}" --toolchain "$PWD/cmake/cross.cmake" -DCMAKE_STRIP="/usr/bin/llvm-strip-$clang" \
+    -DCMAKE_SYSROOT="$PWD/out/sysroot-$1/root" -DCMAKE_SYSTEM_PROCESSOR="${processors[$1]}"
 }
 
 # configure_cross ARCH
 configure_cross() {
-  local -A processors=([amd64]=x86_64 [arm64]=aarch64)
-  install_missing "$build_packages$cross_packages"
   unpack_sources
   fetch_sysroot "$1"
-  configure_variant "$1" -DSKEP_OPTIMIZE=ON --toolchain "$PWD/cmake/cross.cmake" -DCMAKE_STRIP="/usr/bin/llvm-strip-$clang" \
-    -DCMAKE_SYSROOT="$PWD/out/sysroot-$1/root" -DCMAKE_SYSTEM_PROCESSOR="${processors[$1]}"
+  configure_for "$1" "$1"
 }
 
 # Runs the core's unit tests and the transcripts in QEMU.

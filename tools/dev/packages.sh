@@ -305,6 +305,20 @@ fetch_containerd2() {
     not_fetched "containerd 2"
 }
 
+# An image with a later HAProxy than the shipped one.
+fetch_newer_proxy() {
+  local place=out/newer-proxy
+  [[ -e $place/image.tar.gz ]] ||
+    { tools/sysroot.sh sid "$(dpkg --print-architecture)" $place haproxy >&2 && packaging/proxy_image.py $place $place/image.tar.gz; } ||
+    not_fetched "Debian unstable's HAProxy"
+}
+
+# A root like the image that the guide to CI names for GitLab, with the packages that its job installs.
+fetch_gitlab_root() {
+  sed -n 's/.*apt-get install -qy //p' docs/guides/ci.md |
+    xargs tools/sysroot.sh trixie "$(dpkg --print-architecture)" out/gitlab-root apt bash coreutils gzip tar >&2 || not_fetched "Debian 13"
+}
+
 # fetch_node_peer FOLDER DATE PACKAGE@VERSION...: the same for packages of npm. Their dependencies are those of DATE. None
 # of their scripts runs.
 fetch_node_peer() {

@@ -75,6 +75,8 @@ usual_tests() {
     fetch_firewalls ufw firewalld python3-firewall python3-nftables
     fetch_crun
     fetch_containerd2
+    fetch_newer_proxy
+    fetch_gitlab_root
     fetch_builders
     fetch_prometheus
     fetch_peer oauth2-proxy oauth2-proxy=7
@@ -94,6 +96,7 @@ usual_tests() {
   wait
   cat out/lint.log
   [[ $all ]] || return 0
+  as_root="as_root tests/support/with_containerd2.sh" run_ctest containerd2 out/build -L nodes -LE 'endurance|release' -j 3
   sanitized asan address,undefined
   sanitized tsan thread
 }

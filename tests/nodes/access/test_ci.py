@@ -19,6 +19,7 @@ pytestmark = [pytest.mark.cluster(2), needs_packages(*IPTABLES, "dockerd"), need
 GUIDE = "guides/ci.md"
 GITHUB, GITLAB = re.findall(r"^Save this as .*?```yaml\n(.*?)^```", (pages.DOCS / GUIDE).read_text(), re.M | re.S)
 ACTIONLINT = TREE / "out/actionlint/bin/actionlint"
+GITLAB_ROOT = TREE / "out/gitlab-root/root"
 WORK = node1.folder / "ci"
 PROJECT = WORK / "shop"
 ARCHIVE = "http://127.0.0.1:8099/skep.tar.gz"
@@ -61,11 +62,11 @@ def sites():
     return Sites(node1.skep("https ca"))
 
 
-def on_runner(script, variables):
-    """Each job begins with an empty home."""
+def on_runner(script, variables, *enter):
+    """Each job begins with an empty home. `enter` is the command that leads into its image."""
     run("sh", "-ec", "rm -rf home; mkdir home", cwd=WORK)
     variables |= {"HOME": WORK / "home", "PATH": "/usr/bin:/usr/sbin", "SKEP_ARCHIVE": ARCHIVE, "SKEP_KEY": (PROJECT / "key.txt").read_text()}
-    return node1.run(f"env -i -C {PROJECT}", *(f"{name}={value}" for name, value in variables.items()), "bash", "-eo", "pipefail", "-c",
+    return node1.run(*enter, "env", "-i", "-C", PROJECT, *(f"{name}={value}" for name, value in variables.items()), "bash", "-eo", "pipefail", "-c",
                      script, stderr=STDOUT, timeout_s=300)
 
 
@@ -80,9 +81,10 @@ def gitlab(job, number=""):
     file = yaml.safe_load(GITLAB)
     variables = {name: value.replace("$CI_MERGE_REQUEST_IID", str(number)) for name, value in file["variables"].items()}
     install, *steps = file["default"]["before_script"]
-    assert file["default"]["image"].startswith("debian:") and install.startswith("apt-get"), "the runner here is a Debian with those programs"
-    return on_runner("\n".join([*steps, file[job]["script"]]),
-                     variables | {"DOCKER_HOST": "unix:///run/dockerd.sock"})
+    assert file["default"]["image"] == "debian:13" and install.startswith("apt-get"), "./dev has made such a root"
+    mounts = f"for one in /dev /proc /run {WORK}; do mkdir -p $0$one; mount --rbind $one $0$one; done"
+    return on_runner("\n".join([*steps, file[job]["script"]]), variables | {"DOCKER_HOST": "unix:///run/dockerd.sock"},
+                     "unshare -m sh -ec", f'mount -t tmpfs tmp $0/var; mount -t tmpfs tmp $0/tmp; {mounts}; exec chroot $0 "$@"', GITLAB_ROOT)
 
 
 def traces_of(stack):
@@ -119,7 +121,12 @@ def test_a_stacks_key_deploys_migrates_rolls_back_and_previews_while_no_request_
 
 
 @pytest.mark.endurance
+@needs(GITLAB_ROOT / "usr/bin/docker")
 def test_the_jobs_for_gitlab_work(sites):
+    # As the real archive, this one brings all libraries but the runtimes of C and C++.
+    run("sh", "-ec", """rm skep/bin/skep; strip -o skep/bin/skep $0; mkdir skep/lib
+        ldd $0 | grep -vE 'lib(c|m|gcc_s|stdc..)[.]so|ld-linux' | grep -o '/[^ ]*' | xargs cp -t skep/lib
+        patchelf --force-rpath --set-rpath '$ORIGIN/../lib' skep/bin/skep; tar -czf skep.tar.gz skep""", SKEP, cwd=WORK)
     commit("four", "Move to GitLab")
     gitlab("deploy")
     gitlab("preview", 8)

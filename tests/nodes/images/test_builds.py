@@ -105,6 +105,19 @@ def test_a_second_deploy_sends_only_the_layers_that_changed(relay, builder):
 
 
 @with_builders
+@pytest.mark.parametrize("kind", ["docker-archive", "oci-archive"])
+def test_an_archive_from_podman_is_pushed_and_loaded(relay, kind):
+    project = Project(relay, kind, "{}", "podman")
+    node1.shell(f"""cd {project.folder}; export PATH={project.path} HOME={node1.folder} STORAGE_DRIVER=vfs BUILDAH_ISOLATION=chroot
+                    podman build -qt my-{kind}:1 .; podman save -q --format {kind} -o app.tar my-{kind}:1""")
+    node1.skep(f"image push -i {project.folder}/app.tar my-{kind}:1")
+    node1.skep(f"service create -q --name {kind} --update-monitor 0s my-{kind}:1")
+    assert in_task(kind, "/busybox cat /text") == "one"
+    assert node1.docker(f"load -i {project.folder}/app.tar") == f"Loaded image: localhost/my-{kind}:1"
+    node1.skep("service rm", kind)
+
+
+@with_builders
 def test_a_layer_that_the_manager_has_damaged_is_sent_again(relay):
     project = Project(relay, "damaged", "{a: {build: ., scale: 0}}", "buildah")
     project.deploy("--builder=buildah")

@@ -38,7 +38,7 @@ def all_binaries(tree):
 def binaries(tree, all_binaries):
     """Those that use the machine's glibc."""
     return {file: about for file, about in all_binaries.items()
-            if file.parent != tree / "lib/trixie" and "interpreter: /opt/skep/" not in about}
+            if file.parent != tree / "lib/sid" and "interpreter: /opt/skep/" not in about}
 
 
 def fact(tree, name):
@@ -78,14 +78,14 @@ def test_every_library_is_there_and_is_found(tree, binaries):
 
 def test_runc_finds_its_loader_and_all_its_libraries_in_the_archive(tree, all_binaries, binaries):
     about = all_binaries[tree / "lib/skep/bundled/runc"]
-    assert re.findall(r"\(RPATH\).*\[(.*)\]", about) == ["/opt/skep/lib/trixie"]
+    assert re.findall(r"\(RPATH\).*\[(.*)\]", about) == ["/opt/skep/lib/sid"]
     assert os.access(tree / re.search(r"interpreter: /opt/skep/(.*)\]", about)[1], os.X_OK)
     for file in all_binaries.keys() - binaries.keys():
         for name in re.findall(r"\(NEEDED\).*\[(.*)\]", all_binaries[file]):
-            assert tree / "lib/trixie" / name in all_binaries, file
+            assert tree / "lib/sid" / name in all_binaries, file
 
 
-@pytest.mark.parametrize("name, option", [("runc", "--version"), ("restic", "version")])
+@pytest.mark.parametrize("name, option", [("containerd", "--version"), ("runc", "--version"), ("restic", "version")])
 def test_a_pinned_program_starts_and_reports_its_pinned_version(tree, name, option, tmp_path):
     architecture = fact(tree, "arch")
     version = re.search(rf"^{name} {architecture} (\S+)", (TREE / "packaging/archive/pins").read_text(), re.M)[1]
@@ -96,7 +96,7 @@ def test_a_pinned_program_starts_and_reports_its_pinned_version(tree, name, opti
     for folder in "lib", "lib64", "usr":
         (tmp_path / folder).symlink_to(TREE / f"out/sysroot-{architecture}/root" / folder)
     qemu = {"amd64": "qemu-x86_64", "arm64": "qemu-aarch64"}[architecture]
-    assert re.search(r"[\d.]+", run(qemu, "-L", tmp_path, tree / "lib/skep/bundled" / name, option))[0] == re.match(r"[\d.]+", version)[0]
+    assert re.search(r"\d+\.[\d.]+", run(qemu, "-L", tmp_path, tree / "lib/skep/bundled" / name, option))[0] == re.match(r"[\d.]+", version)[0]
 
 
 def test_every_binary_fits_the_processor_and_its_largest_pages(tree, all_binaries):
@@ -137,3 +137,13 @@ def test_a_driver_is_written_with_the_sdks_archive_alone(tmp_path):
         for link in re.findall(r"\]\((?!http|#)([^)#]+)", page.read_text()):
             assert (page.parent / link).exists(), page
     assert "skep-plugin-test" not in map(os.path.basename, run("tar", "-tf", archive()).split())
+
+
+@pytest.mark.parametrize("architecture, qemu", [("amd64", "qemu-x86_64"), ("arm64", "qemu-aarch64")])
+def test_the_static_client_needs_no_library(architecture, qemu, tmp_path):
+    [file] = archive(architecture).parent.glob(f"skep-*-client-{architecture}.tar.gz")
+    run("tar", "-xf", file, "-C", tmp_path)
+    assert run("readelf", "-Wld", tmp_path / "skep/bin/skep") != Matching("INTERP|NEEDED")
+    (tmp_path / "run").write_text(f'#!/bin/sh\nexec {qemu} {tmp_path}/skep/bin/skep "$@"\n')
+    (tmp_path / "run").chmod(0o755)
+    run(TREE / "tests/integration/client_alone.sh", tmp_path / "run")
