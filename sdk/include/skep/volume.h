@@ -279,7 +279,7 @@ typedef struct skep_volume_1 {
    * Request DetachVolume:
    *   volume   id
    *   handle   json
-   *   node     text 1..256
+   *   node     text 1..256  As for attach.
    *   epoch?   epoch = 0
    *   force?   bool       Detach even if the node has not released it.
    *   fenced?  bool       The node is known not to write any more.

@@ -84,7 +84,8 @@ TEST_CASE("a node does not start with mounts that it can't list") {
   CHECK(on_another_machine([&] {
     const skep::Status started =
         hide("/proc") ? run_node_init(layout, layout.node(1)) : skep::Status();
-    return !started && started.error().message.find("the list of mounts") != std::string::npos;
+    return !started &&
+           started.error().message.find("can't read /proc/self/mountinfo") != std::string::npos;
   }));
 }
 

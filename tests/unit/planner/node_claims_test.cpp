@@ -174,10 +174,11 @@ TEST_CASE_METHOD(LyingWorld, "no long name is stored, because other rows would c
   const std::string name(249, 'x');
   const model::NodeId joined = join_as(name);
   CHECK(name_of(joined) == joined.str());
-  const model::NodeDescription claimed{.hostname = name,
-                                       .platform = {name, name},
-                                       .resources = {.generic = {{"gpu", 1, name}}},
-                                       .cluster_drivers = {{.name = "rbd", .storage_node = name}}};
+  const model::NodeDescription claimed{
+      .hostname = name,
+      .platform = {name, name},
+      .resources = {.generic = {{"gpu", 1, name}}},
+      .cluster_drivers = {{.name = "rbd", .storage_node = std::string(257, 'x')}}};
   CHECK(claim(node(1), claimed) == model::NodeDescription{"node2"});
 }
 
