@@ -231,8 +231,22 @@ void Monitor::own(const std::string& id) {
 }
 
 void Monitor::disown(const std::string& id) {
-  const std::lock_guard lock(mutex_);
-  own_.erase(id);
+  {
+    const std::lock_guard lock(mutex_);
+    own_.erase(id);
+  }
+  rpc_.after(0, [this, id] { report_if_gone(id); });
+}
+
+// A shim of containerd 2 sometimes exits before it has sent its delete event.
+void Monitor::report_if_gone(const std::string& id) {
+  {
+    const std::lock_guard lock(mutex_);
+    if (own_.contains(id) || !stages_.contains(id) || stages_.at(id) != Stage::exited) return;
+  }
+  const std::string time = now_rfc3339();
+  if (advance(id, Stage::deleted, time))
+    broadcast({{"type", "delete"}, {"id", id}, {"time", time}});
 }
 
 void Monitor::broadcast(sdk::json item) {
@@ -286,6 +300,7 @@ void Monitor::on_task_event(const std::string& topic, const std::string& bytes,
                       {"time", rfc3339(event.exited_at())}};
     if (main_process) {
       if (advance(event.container_id(), Stage::exited, time)) broadcast(std::move(item));
+      report_if_gone(event.container_id());
       return;
     }
     item["exec_id"] = event.id();

@@ -69,6 +69,7 @@ class Monitor {
   // reached `stage`. If an exit arrives before the start, emits the start event now. Returns false
   // if the container had already reached this stage, or isn't ours.
   bool advance(const std::string& id, Stage stage, const std::string& time);
+  void report_if_gone(const std::string& id);
   void broadcast(sdk::json item);
   sdk::json fingerprint_item() const;  // requires mutex_
 

@@ -86,7 +86,11 @@ TEST_CASE_METHOD(WithDriver, "running containers survive a containerd restart") 
 
   health->item(next, [](const json& item) { return item.at("healthy").get<bool>(); });
   events->item(next_event, [](const json& e) { return e.at("type") == "gap"; });
-  CHECK(call(runtime.wait, {{"id", ends}}).reply.at("exit_code") == 21);
+  // As it starts, containerd 2 deletes each shim that has no process, with its exit code.
+  const bool forgets = world.shell("containerd --version").find(" 1.") == std::string::npos;
+  const json exit = call(runtime.wait, {{"id", ends}}).reply;
+  CHECK(exit.at("exit_code") == (forgets ? 255 : 21));
+  CHECK(exit.contains("lost") == forgets);
   const json now = inspect(stays);
   CHECK(now.at("state") == "running");
   CHECK(now.at("pid") == pid);

@@ -83,7 +83,7 @@ class Store:
 
 def handler_of(store, rate):
     class Handler(http.server.BaseHTTPRequestHandler):
-        protocol_version = "HTTP/1.1"
+        protocol_version = default_request_version = "HTTP/1.1"  # containerd 2 tries TLS first, and needs a status line
 
         def log_message(self, *_):
             pass
