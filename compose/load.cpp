@@ -34,10 +34,14 @@ tl::unexpected<Error> undefined(const Position& at, const std::string& name, con
 // that map win.
 Status read_env_files(Node& service, const char* files, const char* into, const Scope& scope,
                       const Disk& disk) {
+  if (!service.find(files)) return {};
   Variables found;
   for (const Node& own : service[into]) {
     if (own) found[own.key] = own.text;
   }
+  // In a file's ${NAME}, the service's own value comes before those of the files, as in Compose.
+  Scope with_own{found, scope.folder, scope.budget, scope.warnings};
+  for (const auto& [name, value] : scope.variables) with_own.variables[name] = value;
   for (const Node& file : service.erase(files)) {
     const std::string& path = file["path"].text;
     const Result<Disk::Entry> entry = disk.inspect(path);
@@ -48,8 +52,8 @@ Status read_env_files(Node& service, const char* files, const char* into, const 
     if (!text) return file.at.refuse(text.error().message);
     SKEP_TRY(scope.budget.spend(file.at, 1, text->size()));
     SKEP_TRY(parse_env_file(path, *text,
-                            file["format"].text == "raw" ? EnvFormat::raw : EnvFormat::usual, scope,
-                            found));
+                            file["format"].text == "raw" ? EnvFormat::raw : EnvFormat::usual,
+                            with_own, found));
     if (found.size() > kChildrenMax) return file.at.refuse("this has too many entries");
   }
   for (const auto& [name, value] : found) {

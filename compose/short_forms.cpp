@@ -120,7 +120,7 @@ Status expand_short_form(Node& node, std::string_view type, std::set<std::string
   if (type == "command") {
     const Result<std::vector<std::string>> words = model::shell_words(node.text);
     return words ? make_list(node, *words)
-                 : node.at.refuse("a quote in " + node.key + " isn't closed");
+                 : node.at.refuse("in " + node.key + ", " + words.error().message);
   }
   for (const auto& [known, keys] : kShortKeys) {
     if (type != known) continue;

@@ -50,6 +50,8 @@ std::string without_dots_in_anchors(std::string_view text) {
 std::string_view damage_in(std::string_view line) {
   if (line.substr(0, line.find_first_not_of(" \t-")).find('\t') != line.npos)
     return "YAML is indented with spaces; replace the tab";
+  if (line.starts_with("```"))
+    return "this line is Markdown, which came along with the file; delete it";
   if (line.find(model::kNoBreakSpace) != line.npos) return kNoBreakCure;
   return {};
 }

@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <numeric>
 
+#include "core/base/text_file.hpp"
+
 namespace skep::model {
 
 void append_item(std::string& list, std::string_view separator, std::string_view item) {
@@ -96,6 +98,10 @@ Result<std::vector<std::string>> shell_words(std::string_view text) {
       in_word = false;
       continue;
     }
+    if (quote == 0 && text.substr(i).starts_with(kNoBreakSpace))
+      return fail(
+          ErrorKind::invalid,
+          "there is a no-break space, as on web pages; type a space instead, or quote that word");
     in_word = true;
     if (c == '\\' && quote != '\'' && i + 1 < text.size()) {
       const char next = text[++i];
@@ -108,7 +114,7 @@ Result<std::vector<std::string>> shell_words(std::string_view text) {
       word += c;
     }
   }
-  if (quote != 0) return fail(ErrorKind::invalid, "a quote is not closed in: " + std::string(text));
+  if (quote != 0) return fail(ErrorKind::invalid, "a quote isn't closed");
   if (in_word) words.push_back(std::move(word));
   return words;
 }

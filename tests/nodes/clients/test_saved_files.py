@@ -44,6 +44,8 @@ def test_an_ordinary_compose_file_is_read(tmp_path, text, key, value):
     ({"compose.yaml": WEB + "    ports:\n      - 8080: 80\n"}, 'compose.yaml:5:9: a space after the colon makes this a map; write "8080:80"'),
     ({"compose.yaml": WEB + f"    environment:\n      A: 1\n      {SPACE}B: 2\n"}, "compose.yaml:6:7: this has a no-break space"),
     ({"compose.yaml": WEB + f"    user:{SPACE}a\n"}, "no-break space"),
+    ({"compose.yaml": WEB + f"    command: sleep{SPACE}9\n"}, "no-break space"),
+    ({"compose.yaml": f"```yaml\n{WEB}```\n"}, "compose.yaml:1:1: this line is Markdown"),
     ({"compose.yaml": WEB + "    user: \u201ca\u201d\n"}, "compose.yaml:4:11: this has curly quotes"),
     ({"compose.yaml": (WEB + "    user: é\n").encode("latin-1")}, "compose.yaml:4:1: this isn't UTF-8"),
     ({"compose.yaml": WEB, ".env": "A=1\r\n".encode("utf-16")}, ".env:1: this isn't UTF-8 text, but UTF-16"),
@@ -51,6 +53,11 @@ def test_an_ordinary_compose_file_is_read(tmp_path, text, key, value):
 ])
 def test_an_ambiguous_file_gets_its_line_and_cause(tmp_path, files, words):
     assert words in config(tmp_path, files)
+
+
+def test_an_env_file_refers_to_the_services_own_value_before_its_own(tmp_path):
+    files = {"compose.yaml": WEB + "    env_file: a.env\n    environment: [PORT=81]\n", "a.env": "PORT=80\nURL=host:${PORT}\n"}
+    assert "host:81" in str(config(tmp_path, files))
 
 
 @pytest.mark.parametrize("variables, user", [
@@ -98,21 +105,22 @@ def random_project(chance):
         return " ".join(chance.choice(["a" + some(["b", "\\ ", "\\n", "\\\\", "=", "#", "$$"]), "'" + some(["a", " ", '"', "\\n", ";"]) + "'",
                                        '"' + some(["a", " ", "'", '\\"', "\\n", "\\t", "\\q", "|"]) + '"']) for _ in range(chance.randint(1, 4)))
 
-    def service():
+    def service(layer):
+        """Compose drops an entry that any earlier layer has, although one in between has replaced it. So no two layers share one."""
         keys = {"command": command(), "entrypoint": command(), "env_file": "more.env", "build": chance.choice([".", "sub", {"target": "a"}]),
-                "environment": [name + chance.choice(["", f"={reference()}{reference()}"]) for name in chance.sample("ABCDEF", 2)],
-                "volumes": [f"./{chance.choice('ab')}:/{chance.choice('cd')}"], "ports": [f"808{chance.randint(0, 1)}:80"],
-                "labels": [f"{chance.choice('ab')}={reference()}"], "stop_grace_period": chance.choice(["1d", "1w1h", "90s"])}
+                "environment": [name + chance.choice(["" if layer == "last" else f"={layer}", f"={reference()}{reference()}-{layer}"]) for name in chance.sample("ABCDEF", 2)],
+                "volumes": [f"./{layer}:/{chance.choice('cd')}"], "ports": [f"808{chance.randint(0, 1)}:80"],
+                "labels": [f"{chance.choice('ab')}={reference()}-{layer}"], "stop_grace_period": chance.choice(["1d", "1w1h", "90s"])}
         return {"image": "a", **dict(chance.sample(sorted(keys.items()), 4))}
 
     files = {f"{folder}{name}": env_file() for folder in ("", "api/", "base/") for name in (".env", "more.env")}
     extends = {"extends": {"file": "../base/compose.yaml", "service": "base"}}
     return files | {name: json.dumps(content) for name, content in {
-        "base/compose.yaml": {"services": {"base": service()}},
-        "api/compose.yaml": {"services": {"api": service(), "job": service() | extends}},
+        "base/compose.yaml": {"services": {"base": service("base")}},
+        "api/compose.yaml": {"services": {"api": service("last"), "job": service("last") | extends}},
         "compose.yaml": {"include": ["api/compose.yaml"], "services": {
-            "web": service() | {"extends": {"file": "base/compose.yaml", "service": "base"}}, "twin": service() | {"extends": "web"}}},
-        "compose.override.yaml": {"services": {"web": service()}}}.items()}
+            "web": service("middle") | {"extends": {"file": "base/compose.yaml", "service": "base"}}, "twin": service("last") | {"extends": "web"}}},
+        "compose.override.yaml": {"services": {"web": service("override")}}}.items()}
 
 
 @needs(TREE / "out/compose/bin/docker-compose")
