@@ -4,6 +4,7 @@
 Both run the same program as a service with a published port, in front of the same two tasks of nginx. The hand-written
 configuration names those tasks' addresses, and reuses its connections to them without limit. wrk asks for a 1 KB page
 over 64 lasting TLS connections, and the proxies take turns.
+Traefik runs in the same way, with the same tasks and certificate. Against it, wrk also sends POSTs of 200 bytes.
 
 It also compares a site that has a password and a list of clients with the plain one, and the plain one during a flood of
 wrong passwords from one client with itself. The password's hash has the cost 10. The cost of counting failures is that of
@@ -13,6 +14,7 @@ SPDX-License-Identifier: Apache-2.0
 """
 import argparse
 import base64
+import json
 import re
 import statistics
 import sys
@@ -56,18 +58,26 @@ def start_proxies():
     node1.skep("secret create pem -", input=node1.shell(f"cat {node1.folder}/run/secrets/*/shared/*.pem"))
     node1.docker("tag skep-system/haproxy:shipped by-hand")
     node1.skep("service create --name by-hand --network site -p 8443:8443 -p 8444:8444 --config cfg --secret pem by-hand haproxy -W -db -f /cfg")
+    routes = {"tls": {"certificates": [{"certFile": "/run/secrets/pem", "keyFile": "/run/secrets/pem"}]}, "http": {
+        "routers": {"site": {"rule": "Host(`site.test`)", "service": "site", "tls": {}}},
+        "services": {"site": {"loadBalancer": {"servers": [{"url": f"http://{one}"} for one in addresses]}}}}}
+    node1.skep("config create routes -", input=json.dumps(routes))
+    node1.skep("service create --name traefik --network site -p 8445:8445 --config src=routes,target=/routes.yml --secret pem "
+               f"--mount type=bind,src={TREE}/out/traefik/bin/traefik,dst=/traefik,ro --entrypoint /traefik nginx "
+               "--entryPoints.secure.address=:8445 --providers.file.filename=/routes.yml --global.checkNewVersion=false")
+    POST.write_text(f'wrk.method = "POST"\nwrk.body = "{"x" * 200}"\n')
     # wrk takes the name for TLS from its URL. The mount is in the namespace of isolate().
     (node1.folder / "hosts").write_text(f"{node1.address} site.test locked.test\n")
     run("mount", "--bind", node1.folder / "hosts", "/etc/hosts")
 
 
-def wrk(url, seconds, password=None):
+def wrk(url, seconds, password=None, options=()):
     login = ["-H", "Authorization: Basic " + base64.b64encode(f"ann:{password}".encode()).decode()] if password else []
-    return *FROM_OUTSIDE, "wrk", "-t1", "-c64", f"-d{seconds}", "--timeout=10", *login, url
+    return *FROM_OUTSIDE, "wrk", "-t1", "-c64", f"-d{seconds}", "--timeout=10", *login, *options, url
 
 
-def rate(url, seconds, password=None):
-    report = run(*wrk(url, seconds, password))
+def rate(url, seconds, password=None, options=()):
+    report = run(*wrk(url, seconds, password, options))
     assert "Non-2xx" not in report and "Socket errors" not in report, report
     return float(re.search(r"Requests/sec: *(\S+)", report)[1])
 
@@ -84,14 +94,18 @@ parser.add_argument("--seconds", type=int, default=5, help="of each measurement"
 options = parser.parse_args()
 isolate()
 start_cluster(1)
+POST, TRAEFIK = node1.folder / "post.lua", "https://site.test:8445/"
 start_proxies()
 PLAIN, seconds = "https://site.test/", options.seconds
 rounds = [{"by hand": rate("https://site.test:8443/", seconds), "counting": rate("https://site.test:8444/", seconds),
            "with a password": rate("https://locked.test/", seconds, "secret"),
-           "skep.https": rate(PLAIN, seconds), "during a flood": rate_in_flood(PLAIN, seconds)} for _ in range(options.rounds)]
+           "Traefik, POST": rate(TRAEFIK, seconds, options=["-s", POST]), "POST": rate(PLAIN, seconds, options=["-s", POST]),
+           "Traefik": rate(TRAEFIK, seconds), "skep.https": rate(PLAIN, seconds),
+           "during a flood": rate_in_flood(PLAIN, seconds)} for _ in range(options.rounds)]
 print(machine())
 for name in rounds[0]:
     rates = [one[name] for one in rounds]
     print(f"{name:18} {statistics.median(rates):8.0f} requests a second ({min(rates):.0f}-{max(rates):.0f})")
-for name, base in ("skep.https", "by hand"), ("counting", "by hand"), ("with a password", "skep.https"), ("during a flood", "skep.https"):
-    print(f"{name} / {base} (goal {0.97 if name == 'counting' else 0.9}): {statistics.median(one[name] / one[base] for one in rounds):.2f}")
+for name, base, goal in [("skep.https", "Traefik", 2), ("POST", "Traefik, POST", 1.5), ("skep.https", "by hand", 0.9), ("counting", "by hand", 0.97),
+                         ("with a password", "skep.https", 0.9), ("during a flood", "skep.https", 0.9)]:
+    print(f"{name} / {base} (goal {goal}): {statistics.median(one[name] / one[base] for one in rounds):.2f}")

@@ -47,6 +47,7 @@ bench() {
     build_programs
     fetch_kernel_for "tests/bench/bench_$name.py"
     ! grep -q compare_with_swarm "tests/bench/bench_$name.py" || fetch_dockerd
+    ! grep -q out/traefik "tests/bench/bench_$name.py" || fetch_peer traefik traefik=3.7
     ! grep -q sftp_repository "tests/bench/bench_$name.py" || fetch_sshd
     ! grep -q 'import Browser' "tests/bench/bench_$name.py" || install_missing "$browser_packages"
     ! grep -qw wrk "tests/bench/bench_$name.py" || install_missing 'load over HTTPS, with a password: wrk apache2-utils'

@@ -78,6 +78,10 @@ backend unknown
 # Takes over a request that an older process has checked, but can't deliver.
 frontend newest
   bind abns@newest accept-proxy
+.if version_atleast(3.0)
+  http-request deny deny_status 502 if { fc_pp_tlv(0xE0) -m str guarded1 }
+  http-request set-var(txn.is_first_try) bool(1) if { fc_pp_tlv(0xE0) -m str guarded }
+.endif
   {choose_pool}
   # Each further hand-over adds a mark.
   unique-id-format %[fc_pp_unique_id]+
@@ -85,7 +89,8 @@ frontend newest
 )cfg";
 
 // If a connection that HAProxy has reused is closed without an answer, it tells the client to repeat the
-// request. The site may have carried it out, so only a safe method (RFC 9110, 9.2.1) gets such a connection.
+// request. The site may have carried it out, so only a safe method (RFC 9110, 9.2.1) gets such a connection
+// without kGuardRequest.
 constexpr std::string_view kChoosePool = R"cfg(http-request set-var(txn.pool) str(once)
   http-request set-var(txn.pool) str(kept) if { method GET HEAD OPTIONS })cfg";
 
@@ -188,9 +193,30 @@ backend fallback_tls
 constexpr std::string_view kEndHandOvers =
     "  http-request deny deny_status 503 if { fe_name -m str newest } { fc_pp_unique_id -m end "
     "++++ }\n";
+constexpr std::string_view kTakeOver =
+    R"cfg(  # `use-server` garbles a name that has two variables.
+  http-request set-var-fmt(txn.server) %[var(txn.pool)]%[var(txn.task)]
+  http-request disable-l7-retry if { fe_name -m str newest }
+)cfg";
 constexpr std::string_view kChooseServer = R"cfg(  use-server %[var(txn.server)] if TRUE
-  force-persist if {has_address} { fe_name -m str newest }
+  force-persist if {has_address} { fe_name -m str newest } !{ var(txn.is_first_try) -m found }
   server newest abns@newest send-proxy-v2 proxy-v2-options unique-id pool-max-conn 0
+)cfg";
+// Lets any method reuse a connection. If that is closed without an answer, HAProxy retries the request instead of
+// telling the client to, provided that it has all of it in one buffer. A server that counts as disabled gets one
+// try only, so the retry goes to `newest`. That answers 502 if the task had the connection, and else delivers it.
+constexpr std::string_view kGuardRequest = R"cfg(.if version_atleast(3.0)
+  option persist
+  retry-on conn-failure empty-response
+  default-server set-proxy-v2-tlv-fmt(0xE0) %[var(txn.pool)]%[var(txn.has_connected)]
+  tcp-response content set-var(txn.has_connected) bool(1)
+  acl is_small req.hdr_val(content-length) le 16384
+  acl is_unsafe var(txn.pool) -m str once
+  http-request wait-for-body time 1h if is_unsafe is_small
+  http-request set-var(txn.pool) str(guarded) if is_unsafe is_small { req.len lt 49152 }
+  http-request set-var-fmt(txn.server) guarded%[var(txn.task)] if { var(txn.pool) -m str guarded }
+  http-request disable-l7-retry unless { var(txn.pool) -m str guarded }
+.endif
 )cfg";
 // A connection to a virtual IP stays with one task, and HAProxy doesn't learn when that task begins
 // to drain. So a connection is reused for half the drain time at most. HAProxy has no setting for a
@@ -199,6 +225,7 @@ constexpr std::string_view kChooseServer = R"cfg(  use-server %[var(txn.server)]
 constexpr std::string_view kServer = R"cfg(  server once{index} {target} pool-max-conn 0 max-reuse 0
 .if version_atleast(3.0)
   server kept{index} {target} pool-conn-name date(0,ms),div({period_ms})
+  server guarded{index} {target} pool-conn-name date(0,ms),div({period_ms}) disabled
 .else
   server kept{index} {target} pool-max-conn 0 max-reuse 0
 .endif
@@ -209,7 +236,7 @@ constexpr int64_t kReuseMsMax = 1000;
 
 constexpr std::string_view kStickyTask =
     R"cfg(  http-request set-var(txn.task) int({index}) if { var(txn.cookie) -m str {key} }
-  http-response add-header Set-Cookie '{cookie}={key}; Path=/; Secure; HttpOnly' if { srv_name -m str once{index} kept{index} } !{ var(txn.cookie) -m str {key} }
+  http-response add-header Set-Cookie '{cookie}={key}; Path=/; Secure; HttpOnly' if { srv_name -m str once{index} kept{index} guarded{index} } !{ var(txn.cookie) -m str {key} }
 )cfg";
 
 // A hash blocks its thread. So a client that has sent ten different wrong passwords in 30 s must wait, and so
@@ -315,16 +342,15 @@ std::string server_lines(const Site& site) {
                                    {"cookie", cookie},
                                    {"key", fmt::format("{:016x}", model::fnv1a(task.str()))}});
   }
-  // `use-server` garbles a name that has two variables.
-  return text + "  http-request set-var-fmt(txn.server) %[var(txn.pool)]%[var(txn.task)]\n";
+  return text;
 }
 
 std::string redirect_line(const SiteRules& rules) {
   if (rules.redirect.empty()) return "";
   const std::string& from = rules.redirect_from;
   if (rules.redirect.starts_with('/'))
-    return fmt::format("  http-request redirect location {} if {{ path {} {}/ }}\n",
-                       quoted(rules.redirect), from, from);
+    return fmt::format("  http-request redirect location {} if {{ path {} {} }}\n",
+                       quoted(rules.redirect), from, rules.adds_slash() ? "" : from + "/");
   return fmt::format("  http-request redirect location {}%[pathq,bytes({})] code 308\n",
                      rules.redirect, from.size());
 }
@@ -383,6 +409,7 @@ std::string backend_lines(const Site& site, const std::string& name, bool is_str
   std::string text = "\nbackend " + name + "\n";
   if (!site.servers.empty()) text += server_lines(site);
   if (site.awaits_task) text += kEndHandOvers;
+  if (!site.servers.empty()) text += kTakeOver;
   text += "  http-request allow if { fe_name -m str newest }\n";
   if (is_strict) text += filled(kCheckPath, {{"backend", name}});
   text += access_lines(site, input);
@@ -401,6 +428,7 @@ std::string backend_lines(const Site& site, const std::string& name, bool is_str
   text += header_lines("http-after-response", rules.headers);
   if (!rules.logs) text += "  http-response set-log-level silent if { status lt 500 }\n";
   if (site.servers.empty()) return text;
+  if (!site.awaits_task) text += kGuardRequest;
   return text + filled(kChooseServer, {{"has_address", condition(!site.awaits_task)}});
 }
 

@@ -90,16 +90,31 @@ local function as_ascii(character)
   return LOOKALIKES[code] or code > 0xff00 and code < 0xff5f and string.char(code - 0xfee0) or nil
 end
 
+-- As a decoder that drops what isn't UTF-8, such as Latin-1. Returns nil for what a lax one takes for ASCII.
+local function without_invalid_bytes(path)
+  if utf8.len(path) then return path end
+  if path:find("[\xc0\xc1]") or path:find("[\xe0\xf0\xf8\xfc][\x80-\x87]") then return nil end
+  local parts, from = {}, 1
+  repeat
+    local valid, bad = utf8.len(path, from)
+    parts[#parts + 1] = path:sub(from, valid and -1 or bad - 1)
+    from = valid or bad + 1
+  until valid
+  return table.concat(parts)
+end
+
 -- Returns nil if the path could lead anywhere, as one with ".." does.
 local function loose_path(raw)
   local path, rounds = raw, 0
   repeat
     local before = path
     path = path:gsub("%%(%x%x)", function(hex) return string.char(tonumber(hex, 16)) end)
+    if path == before then path = without_invalid_bytes(path) end
+    if not path then return nil end
     if utf8.len(path) then path = path:gsub("[\xc2-\xf4][\x80-\xbf]*", as_ascii) end
     rounds = rounds + 1
   until path == before or rounds == 4
-  if rounds == 4 or not utf8.len(path) or path:find("%z") or path:find("%%[uU]%x%x%x%x") then return nil end
+  if rounds == 4 or path:find("%z") or path:find("%%[uU]%x%x%x%x") then return nil end
   path = path:gsub("%c", ""):gsub("\\", "/"):lower()
   -- A URL parser takes "//name/path" for a host and a path.
   if path:find("^//") then return nil end

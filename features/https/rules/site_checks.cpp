@@ -90,7 +90,8 @@ class SiteCheck {
     for (int count = 0; count < kRedirectsMax; ++count) {
       SKEP_TRY_ASSIGN(const Trial trial, try_request(at));
       const std::string &to = trial.rules.redirect, &from = trial.rules.redirect_from;
-      if (to.empty() || (to.starts_with('/') && at.path != from)) return {};
+      if (to.empty() || trial.rules.adds_slash() || (to.starts_with('/') && at.path != from))
+        return {};
       if (to.starts_with('/')) {
         at.path = model::split(to, '?')[0];
         if (at.path.ends_with('/')) at.path.pop_back();

@@ -83,7 +83,11 @@ struct SiteRules {
   bool logs = false;
   std::string redirect{};       // a URL without a "/" at its end, or a path; empty: none
   std::string redirect_from{};  // the path whose rest follows that URL
-  std::string stripped{};       // the prefix that the service doesn't get
+  // Whether the redirect leads from a folder's name to the same with a "/", which then isn't redirected.
+  bool adds_slash() const {
+    return !redirect_from.empty() && redirect.substr(0, redirect.find('?')) == redirect_from + "/";
+  }
+  std::string stripped{};  // the prefix that the service doesn't get
   Scheme scheme = Scheme::http;
   bool is_sticky = false;
   std::map<std::string, std::string> headers{};  // by name in lower case; an empty value removes it

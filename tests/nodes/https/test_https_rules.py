@@ -12,6 +12,7 @@ import re
 import socket
 import ssl
 import subprocess
+import time
 
 import pytest
 
@@ -123,6 +124,28 @@ def test_a_post_that_crashes_its_worker_is_carried_out_once(sites, users):
     assert proxy_log().count('"POST /crash HTTP/') == 7
 
 
+def test_posts_share_connections_and_no_size_or_pace_makes_one_run_twice(sites, users):
+    def post(connection, path, body, pause_s=0):
+        connection.putrequest("POST", path)
+        connection.putheader("Content-Length", len(body))
+        connection.endheaders()
+        time.sleep(pause_s)
+        connection.send(body)
+        answer = connection.getresponse()
+        return answer.status, answer.read()
+
+    deploy("shop", web=site("web", "shop.test:8000"))
+    sites.wait_for("shop.test")
+    with contextlib.closing(sites.connect("shop.test")) as connection:
+        assert len({post(connection, "/port", b"a") for _ in range(40)}) < 20
+    cases = [(size, pause_s) for size in (0, 1, 16384, 16385, 200_000) for pause_s in (0, 0.1)]
+    for size, pause_s in cases:
+        with contextlib.closing(sites.connect("shop.test")) as connection:
+            post(connection, "/port", b"a")
+            assert post(connection, "/crash", bytes(size), pause_s)[0] == 502
+    eventually(lambda: node1.skep("service logs --raw shop_web").count("carried out"), len(cases))
+
+
 def test_the_log_has_no_query_and_has_every_request_only_if_asked(sites, users):
     deploy("shop", web=site("web", "shop.test:8000/a,shop.test:8000/b"))
     sites.wait_for("shop.test", "/a")
@@ -221,7 +244,7 @@ def test_headers_redirects_a_prefix_and_a_wildcard(sites, users):
     policy = """default-src 'self' "a" %[src] $HOME \\ # b"""
     rules = {"hsts": "true", "header.Content-Security-Policy": policy.replace("$", "$$"), "request-header.X-Team": "blue",
              "request-header.User-Agent": "", "redirect@www.shop.test": "https://shop.test/", "redirect@shop.test": "/start",
-             "redirect@shop.test/old": "https://other.test/new"}
+             "redirect@shop.test/old": "https://other.test/new", "redirect@shop.test/irc": "/irc/"}
     deploy("shop", web=site("web", "shop.test,www.shop.test,*.shop.test:8000", rules=rules),
            api=site("api", "shop.test:8000/api", rules={"strip-prefix": "true"}))
     assert sites.wait_for("any.shop.test") == "web /"
@@ -229,8 +252,9 @@ def test_headers_redirects_a_prefix_and_a_wildcard(sites, users):
     assert f"content-security-policy: {policy}\n" in head and "strict-transport-security: max-age=31536000\n" in head
     assert headers_at_site()["x-team"] == "blue" and "user-agent" not in headers_at_site()
     for host, path, status, to in (("www.shop.test", "/a?b", 308, "https://shop.test/a?b"), ("shop.test", "/", 302, "/start"),
-                                   ("shop.test", "/old/a?b", 308, "https://other.test/new/a?b")):
+                                   ("shop.test", "/old/a?b", 308, "https://other.test/new/a?b"), ("shop.test", "/irc", 302, "/irc/")):
         assert ask(path, "-I", host=host) == (status, Matching(f"^location: {re.escape(to)}$"))
+    assert sites.get("shop.test", "/irc/") == "web /irc/"
     for path, stripped in ("/api", "/"), ("/api/a?b", "/a?b"), ("/api?b", "/?b"), ("/api//a", "/a"):
         assert sites.get("shop.test", path) == f"api {stripped}"
     assert [send(sites, path) for path in ("/api/\\host/a", "/api/%2fhost/a", "/api/A%2fb")] == [400, 400, 200]
@@ -268,6 +292,7 @@ SPELLINGS = """/admin /admin/ /admin?a /admin/a /ADMIN /Admin/a //admin ///admin
 /open/%25%32%65%25%32%65/admin /open\\..\\admin /open/..%5cadmin /open/.%20./admin /open/..%20/admin /open/.%09./admin /%61dmin /%41dmin
 /%2561dmin /%252561dmin /%25252561dmin /admin%2f /admin%2Fa /%2fadmin /%5cadmin /\\admin /admin\\a /admin;a /admin;a/b /;a/admin /admin%3ba
 /admin%3f /admin%23 /admin#a /admin%00 /admin%00.png /admin%20 /%20admin /admin%09 /ad%0amin /admin. /admin../a /admin::$DATA /%2e/admin
+/ad%FCmin /%FF/admin /open/.%FC./admin /%e0%80%ae/admin /%FCadm%c4%b1n /adm%25c4%b1n
 /%c0%ae/admin /%u0061dmin /adm%c4%b1n /adm%c4%b0n /%ef%bd%81dmin /open/%e2%80%a5/admin /open/%ef%bc%8e%ef%bc%8e/admin //shop.test/admin
 https://shop.test/admin https://shop.test//admin http://shop.test/open/../admin http:/admin http:admin admin ./admin ?/../admin""".split()
 
@@ -280,7 +305,7 @@ def test_no_spelling_of_a_path_and_no_header_gets_past_a_password(sites, users):
     assert {one: status for one in [*SPELLINGS, "/admin/api"] if (status := send(sites, one)) not in (400, 401)} == {}
     assert [one for one in SPELLINGS if one[0] == "/" and ask("", "--request-target", one, "-o/dev/null", check=False)[0] == 200] == []
     eventually(lambda: [ask(path, "--path-as-is", host="hook.test")[0] for path in ("/hook/A", "/hook/../a", "/hook/%2e%2e/a")], [200, 400, 400])
-    for path in "/administrator", "/a%2Fb", "/A//b;c", "/caf%C3%A9", "/100%25", "/a..b", "/.well-known/x":
+    for path in "/administrator", "/a%2Fb", "/A//b;c", "/caf%C3%A9", "/dav/gr%FCn.txt", "/%E4%F6", "/100%25", "/a..b", "/.well-known/x":
         assert sites.get("shop.test", path) == f"web {path}"
     forged = [f"-H{name}: /admin" for name in ("X-Original-URL", "X-Rewrite-URL", "X-Forwarded-User", "X_Forwarded_User", "Remote-User",
                                                 "Remote_User", "X-Auth-Request-Email", "X-authentik-uid", "CF-Connecting-IP", "True-Client-IP")]

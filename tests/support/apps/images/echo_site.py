@@ -38,6 +38,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
             print("carried out", flush=True)
             self.close_connection = True
             return
+        if self.path == "/port":
+            self.answer(str(self.client_address[1]))
+            return
         time.sleep(0.2)  # so that a task which still gets requests is stopped in the middle of one
         self.answer(os.environ["NAME"])
 
