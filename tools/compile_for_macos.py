@@ -16,7 +16,7 @@ import subprocess
 import sys
 import tempfile
 
-LIBRARIES = "CLI archive.h archive_entry.h boost fmt nlohmann openssl tl xxhash.h yaml.h".split()
+LIBRARIES = "CLI archive.h archive_entry.h boost fmt nlohmann openssl tl utf8cpp xxhash.h yaml.h".split()
 
 
 def compiles(entry, zig, headers):
