@@ -11,7 +11,7 @@ from traffic import inside
 # With keys, restic looks for none elsewhere.
 KEYS = "AWS_ACCESS_KEY_ID=tester\nAWS_SECRET_ACCESS_KEY=only-for-this-test\n"
 MESSAGES = {"AccessDenied": "Access Denied.", "NoSuchBucket": "The specified bucket does not exist",
-            "NoSuchKey": "The specified key does not exist.", "CapExceeded": "Cannot download file, download cap exceeded."}
+            "NoSuchKey": "The specified key does not exist."}
 
 
 def without_signatures(body):
@@ -34,8 +34,8 @@ class Request(http.server.BaseHTTPRequestHandler):
         if self.command != "HEAD":
             self.wfile.write(body)
 
-    def refuse(self, status, code):
-        self.answer(status, f"<Error><Code>{code}</Code><Message>{MESSAGES[code]}</Message></Error>".encode())
+    def refuse(self, status, code, message=None):
+        self.answer(status, f"<Error><Code>{code}</Code><Message>{message or MESSAGES[code]}</Message></Error>".encode())
 
     def key(self):
         return urllib.parse.urlsplit(self.path).path[1:].partition("/")[2]
@@ -62,7 +62,7 @@ class Request(http.server.BaseHTTPRequestHandler):
         elif self.server.refuses_reads:
             self.refuse(403, "AccessDenied")
         elif self.key() in self.server.capped:
-            self.refuse(403, "CapExceeded")
+            self.refuse(403, "AccessDenied", "Cannot download file, download cap exceeded.")  # restic 0.17 retries other codes for 15 minutes
         elif self.key() in objects and "Range" in self.headers:
             first, _, last = self.headers["Range"].removeprefix("bytes=").partition("-")
             self.answer(206, objects[self.key()][int(first):int(last) + 1 if last else None])
