@@ -79,8 +79,9 @@ backend unknown
 frontend newest
   bind abns@newest accept-proxy
 .if version_atleast(3.0)
-  http-request deny deny_status 502 if { fc_pp_tlv(0xE0) -m str guarded1 }
-  http-request set-var(txn.is_first_try) bool(1) if { fc_pp_tlv(0xE0) -m str guarded }
+  # As a condition, this fetch would loop for ever.
+  http-request set-var(txn.before) fc_pp_tlv(0xE0)
+  http-request deny deny_status 502 if { var(txn.before) -m str guarded1 }
 .endif
   {choose_pool}
   # Each further hand-over adds a mark.
@@ -199,7 +200,7 @@ constexpr std::string_view kTakeOver =
   http-request disable-l7-retry if { fe_name -m str newest }
 )cfg";
 constexpr std::string_view kChooseServer = R"cfg(  use-server %[var(txn.server)] if TRUE
-  force-persist if {has_address} { fe_name -m str newest } !{ var(txn.is_first_try) -m found }
+  force-persist if {has_address} { fe_name -m str newest } !{ var(txn.before) -m str guarded }
   server newest abns@newest send-proxy-v2 proxy-v2-options unique-id pool-max-conn 0
 )cfg";
 // Lets any method reuse a connection. If that is closed without an answer, HAProxy retries the request instead of
@@ -213,7 +214,7 @@ constexpr std::string_view kGuardRequest = R"cfg(.if version_atleast(3.0)
   acl is_small req.hdr_val(content-length) le 16384
   acl is_unsafe var(txn.pool) -m str once
   http-request wait-for-body time 1h if is_unsafe is_small
-  http-request set-var(txn.pool) str(guarded) if is_unsafe is_small { req.len lt 49152 }
+  http-request set-var(txn.pool) str(guarded) if is_unsafe is_small { req.hdrs,length lt 32768 }
   http-request set-var-fmt(txn.server) guarded%[var(txn.task)] if { var(txn.pool) -m str guarded }
   http-request disable-l7-retry unless { var(txn.pool) -m str guarded }
 .endif
