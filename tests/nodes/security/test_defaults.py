@@ -258,10 +258,10 @@ def test_a_removed_service_finishes_its_open_requests(slow_to_stop):
     [server], [client] = converged("goes_web"), converged("goes_client")
     clients = [connect(OUTSIDE, node.address, 8107) for node in (node1, node2)]
     clients.append(connect(client.namespace, virtual_ip("goes_web", "goes_default"), 80))
-    # The proxy passes a request on only when it has the whole head, so this one waits for its body.
+    # The proxy passes a request on only when it has the whole head and any small body, so this one waits for the end of a large one.
     server.shell("mkdir /cgi-bin; printf '#!/bin/sh\\ntouch /asked; read x; echo; echo served\\n' >/cgi-bin/slow; chmod +x /cgi-bin/slow")
     visitor = sites.connect("goes.test").sock
-    visitor.sendall(b"POST /cgi-bin/slow HTTP/1.1\r\nHost: goes.test\r\nConnection: close\r\nContent-Length: 2\r\n\r\n")
+    visitor.sendall(b"POST /cgi-bin/slow HTTP/1.1\r\nHost: goes.test\r\nConnection: close\r\nContent-Length: 20002\r\n\r\n" + b"x" * 20000)
     eventually(lambda: server.shell("ls /asked"), "/asked")
 
     node1.skep("stack rm -d goes")
