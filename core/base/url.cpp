@@ -1,4 +1,5 @@
 // Boost.URL is strict, so it gets only the part that names the server, and that escaped once.
+// These parts of it do no I/O, and only this file of the core may include them.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/base/url.hpp"
 

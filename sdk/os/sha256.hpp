@@ -1,4 +1,4 @@
-// SHA-256, for drivers and skep's programs alike. Whoever includes this links libcrypto. Any thread.
+// Computes SHA-256 on any thread. A target that uses this header must link libcrypto.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

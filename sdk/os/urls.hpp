@@ -1,4 +1,4 @@
-// URLs for drivers, read as libcurl reads them. Whoever includes this links it. Any thread.
+// Splits and escapes URLs on any thread. A target that uses this header must link libcurl.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,4 +1,4 @@
-// Lists the mounts that a process sees. Whoever includes this links libmount.
+// Lists the mounts that a process sees. A target that uses this header must link libmount.
 //
 // Paths are as the kernel reports them, without symbolic links. Blocks; any thread.
 // SPDX-License-Identifier: Apache-2.0
