@@ -2,7 +2,7 @@
 file(WRITE ${CMAKE_BINARY_DIR}/skep-version ${SKEP_VERSION})
 install(TARGETS skep skepd skep-dns skep-plugin-host skep-ports skep-socket DESTINATION bin COMPONENT node)
 install(TARGETS lb-ebpf lb-ipvs net-bridge net-cni net-vxlan runtime-containerd skep-log skep-log-forward skep-archive
-  skep-backup skep-fence skep-notify volume-btrfs volume-csi volume-local volume-rbd volume-rexray DESTINATION lib/skep/plugins COMPONENT node)
+  skep-address skep-backup skep-fence skep-notify volume-btrfs volume-csi volume-local volume-rbd volume-rexray DESTINATION lib/skep/plugins COMPONENT node)
 install(FILES ${SKEP_PLUGIN_OUTPUT_DIRECTORY}/proxy-image.tar.gz DESTINATION lib/skep/plugins COMPONENT node)
 install(PROGRAMS packaging/docker DESTINATION lib/skep COMPONENT node)
 install(FILES packaging/skep-guard.service packaging/skep-shutdown.service packaging/skepd.service DESTINATION lib/systemd/system COMPONENT node)

@@ -110,6 +110,17 @@ Result<int> add_address(const Daemon& daemon, const AddOptions& options, const S
                                                    : "its job has failed, as shown above"));
 }
 
+Result<int> inspect_addresses(const Daemon& daemon, const Strings& names,
+                              const std::optional<std::string>& format) {
+  std::vector<Json> found;
+  for (const std::string& name : names) {
+    SKEP_TRY_ASSIGN(found.emplace_back(), read_address(daemon, name));
+    if (found.back().is_null())
+      return fail(ErrorKind::not_found, "no such address: " + name + "; see `skep address ls`");
+  }
+  return cli::print_objects(found, format).map([] { return 0; });
+}
+
 Result<int> move_address(const Daemon& daemon, const Strings& arguments) {
   SKEP_TRY_ASSIGN(const Json answer, daemon.post(kPath + "/" + cli::url_escape(arguments[0]) +
                                                  "/move?to=" + cli::url_escape(arguments[1])));
@@ -174,6 +185,11 @@ void add_address_commands(Command root, const Daemon& daemon) {
                                 {all.begin(), all.end()}, listing));
     return 0;
   });
+  const Command inspect = group.command(
+      "inspect", "Display detailed information on one or more addresses", "NAME [NAME...]");
+  auto& format = inspect.own<std::optional<std::string>>();
+  inspect.text("-f,--format", format, "string", "Format output: 'json' or a Go template");
+  inspect.run([&](const Strings& names) { return inspect_addresses(daemon, names, format); });
   group.command("move", "Move an address to another node", "NAME NODE")
       .run([&](const Strings& arguments) { return move_address(daemon, arguments); });
   group.command("rm", "Remove an address", "NAME")
@@ -224,6 +240,8 @@ skep address add shop --ip 203.0.113.7 --provider hetzner --keys-file hetzner.en
 skep address add shop --dns shop.example.com --provider cloudflare --keys-file cloudflare.env
 # See where each leads
 skep address ls
+# Print one address's node
+skep address inspect --format '{{.Nodes}}' shop
 # Take it to another node
 skep address move shop node2
 # Give it up

@@ -161,7 +161,7 @@ const api::Routes kRoutes = {
 
 void start_work(Context& context, async::CoroutineGroup& group) {
   start_on_managers(context, group);
-  group.start(announce_addresses(context));
+  group.start(keep_companion(context));
 }
 
 }  // namespace

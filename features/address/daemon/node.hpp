@@ -1,4 +1,4 @@
-// A node's part: it obeys the leader's orders, and keeps announcing what it has.
+// A node's part: it obeys the leader's orders, and keeps the companion running that announces its addresses.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -16,6 +16,6 @@ boost::asio::awaitable<Result<Refusals>> send_order(api::Context& context, model
 api::Answer obey_order(api::Context& context, const api::Request& request, api::Exchange& exchange);
 
 // Runs for as long as the API does.
-boost::asio::awaitable<void> announce_addresses(api::Context& context);
+boost::asio::awaitable<void> keep_companion(api::Context& context);
 
 }  // namespace skep::address

@@ -3,10 +3,13 @@
 SPDX-License-Identifier: Apache-2.0
 """
 import json
+import os
+import signal
 
 import pytest
 
 import traffic
+from backups import mount_own_folder, remove_services, start_service
 from harness import FROM_OUTSIDE, HTTPD, Matching, all_nodes, eventually, node1, node2, node3, run
 
 pytestmark = pytest.mark.cluster(3)
@@ -43,6 +46,8 @@ def others_of(node):
 def test_the_address_leaves_a_node_that_dies_and_does_not_come_back(shop):
     (first,) = holders()
     assert is_served() and json.loads(node1.skep("address ls --format json"))["Nodes"] == first.name
+    assert node1.skep("address inspect --format {{.Nodes}} shop") == first.name
+    node1.skep("address inspect shoe", fails="no such address: shoe")
     first.playground("crash")
     (second,) = eventually(lambda: holders(others_of(first)))
     eventually(is_served, within_s=10)
@@ -52,6 +57,17 @@ def test_the_address_leaves_a_node_that_dies_and_does_not_come_back(shop):
     assert node1.skep("address move shop", first.name) == Matching(f"leads to {first}")
     eventually(holders, [first])
     eventually(is_served, within_s=10)
+
+
+def test_the_status_takes_no_bound_path_for_granted(shop, tmp_path):
+    folder = tmp_path / "bound"
+    (mount_own_folder(node2, folder) / "empty").mkdir()
+    start_service("keyed", "--mount type=bind,src=/etc/ssl,dst=/ssl,ro")
+    assert node1.skep("status", check=False) == Matching("^survival +ok +any one node may die, if all have /etc/ssl$")
+    assert start_service("reader", f"--mount type=bind,src={folder}/empty,dst=/empty,ro")[0].name == node2.name
+    assert node1.skep("status", check=False) == Matching(f"if {node2} dies: reader would stay down, as no other node could run it")
+    remove_services("keyed", "reader")
+    node2.run("umount", folder)
 
 
 @pytest.mark.endurance
@@ -67,19 +83,18 @@ def test_a_holder_that_was_cut_off_lets_go_when_it_hears_the_new_one(shop):
     eventually(is_served, within_s=10)
 
 
-@pytest.mark.endurance
-def test_a_former_holder_whose_skepd_is_dead_keeps_no_visitor(shop):
-    def macs():
-        return run(*FROM_OUTSIDE, "ip", "neigh", "show", IP)
-
+def test_a_former_holder_lets_go_although_its_skepd_is_dead(shop):
     (first,) = holders()
+    companion = first.pid("process:skep-address")
+    os.kill(companion, signal.SIGKILL)
+    eventually(lambda: first.pids("process:skep-address") not in ([], [companion]))
     first.playground("kill")
     (second,) = eventually(lambda: holders(others_of(first)))
-    own = json.loads(second.run("ip -j link show eth0"))[0]["address"]
-    for _ in range(10):
-        run(*FROM_OUTSIDE, "ip", "neigh", "flush", "to", IP)
-        is_served()
-        eventually(macs, Matching(own), within_s=1)
+    eventually(holders, [second], within_s=2)
+    eventually(lambda: first.pids("process:skep-address"), [])
+    run(*FROM_OUTSIDE, "ip", "neigh", "flush", "to", IP)
+    is_served()
+    assert json.loads(second.run("ip -j link show eth0"))[0]["address"] in run(*FROM_OUTSIDE, "ip", "neigh", "show", IP)
     first.playground("start")
     eventually(holders, [second])
 

@@ -1,6 +1,6 @@
 // One netlink message of a fixed layout is all that this sends, so skepd needs no netlink library.
 // SPDX-License-Identifier: Apache-2.0
-#include "features/address/daemon/interfaces.hpp"
+#include "features/address/interfaces.hpp"
 
 #include <arpa/inet.h>
 #include <endian.h>
