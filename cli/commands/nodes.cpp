@@ -263,7 +263,9 @@ void add_node_remove(const Command& group, const Daemon& daemon) {
   command.flag("-f,--force", force, "Force remove a node from the swarm");
   command.run([&](const Strings& names) -> Result<int> {
     for (const std::string& name : names) {
-      SKEP_TRY(daemon.del("/nodes/" + url_escape(name) + (force ? "?force=1" : "")));
+      SKEP_TRY_ASSIGN(const Json answer,
+                      daemon.del("/nodes/" + url_escape(name) + (force ? "?force=1" : "")));
+      print_warnings_of(answer);
       std::printf("%s\n", name.c_str());
     }
     return 0;

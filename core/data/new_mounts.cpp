@@ -119,6 +119,20 @@ std::set<model::NodeId> nodes_with_files(const Sightings& seen, const std::strin
   return nodes;
 }
 
+// If no node has files at a path, an empty folder counts, because a task can't start where that is missing.
+std::set<model::NodeId> nodes_for_reader(const ServiceSpec& spec, const Sightings& seen,
+                                         const std::string& path) {
+  std::set<model::NodeId> nodes = nodes_with_files(seen, path);
+  const auto creates_it = [&](const model::Mount& mount) {
+    return mount.bind && mount.bind->create_mountpoint && model::clean_path(mount.source) == path;
+  };
+  if (!nodes.empty() || !seen.contains(path) ||
+      std::ranges::any_of(spec.task.container.mounts, creates_it))
+    return nodes;
+  for (const auto& [node, sighting] : seen.at(path)) nodes.insert(node);
+  return nodes;
+}
+
 // The nodes on which `name` is to get a row. A path that all suitable nodes have is a part of the machines.
 Result<std::vector<model::NodeId>> nodes_to_note(const store::View& view, const ServiceSpec& spec,
                                                  const std::string& name,
@@ -364,7 +378,8 @@ Result<std::vector<model::VolumeNews>> admit_mounts(store::Draft& after, const S
     }
   }
   for (const std::string& path : read_paths(spec)) {
-    for (model::VolumeNews& one : news_of_read_path(after, path, nodes_with_files(seen, path))) {
+    for (model::VolumeNews& one :
+         news_of_read_path(after, path, nodes_for_reader(spec, seen, path))) {
       SKEP_TRY(note(after, one, ids, {}));
       news.push_back(std::move(one));
     }

@@ -78,11 +78,11 @@ struct Standby {
 
 // A write to the rows of one set.
 struct StandbyChange {
-  enum class Kind : uint32_t { wish, begin, end };
+  enum class Kind : uint32_t { wish, begin, end, dismiss };
   enum class Job : uint32_t { check, copy, switch_over, promote, drop, release };
   struct Row {
     StandbyId id{};
-    uint64_t epoch = 0;  // except for a wish, the change is refused unless the row still has it
+    uint64_t epoch = 0;  // a begin or an end is refused unless the row still has it
     // At the end of a check: the volume's driver, as its node names it, if that isn't skep's own.
     std::string driver{};
     bool operator==(const Row&) const = default;

@@ -126,6 +126,9 @@ struct FeatureRules {
   bool (*delays_shutdown)(const store::View& view, NodeId node, WallTime now) = nullptr;
   // For a task that waits for this data's node: how the feature can bring the data to another; or "".
   std::string (*way_to_data)(const store::View& view, const Data& data) = nullptr;
+  // Appends what the feature keeps on this node and on no other, for the user who removes the node.
+  void (*add_only_there)(const store::View& view, NodeId node,
+                         std::set<std::string>& things) = nullptr;
   // Carries out a FeatureRequest on the leader. `data` is untrusted. An error discards the draft.
   Status (*apply)(store::Draft& draft, std::string_view data, IdSource& ids,
                   WallTime now) = nullptr;

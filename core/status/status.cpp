@@ -161,13 +161,22 @@ class Assessment {
         add(Check::nodes, *node, "can't open a port of skepd", health->port_error);
       }
       if (const NodeHealth* health = node_health_of(*node);
-          health && !health->stopped_work.empty()) {
+          health && !health->stopped_work.empty() && !is_replaced(*node)) {
         add(Check::nodes, *node, "has stopped some containers", health->stopped_work,
             Level::critical);
       }
     }
     return share(ready_.size(), members_.size(), "ready") +
            (drained ? fmt::format(", {} drained", drained) : "") + bundled_programs();
+  }
+
+  // Whether all that the node has stopped is being replaced, or has been. It learns that only a moment after its return.
+  bool is_replaced(const model::Node& node) const {
+    using Phase = model::Fence::Phase;
+    return facts_.leader && !view_.first<model::Fence>([&](const model::Fence& fence) {
+      return fence.node == node.id &&
+             (fence.phase <= Phase::armed || fence.phase == Phase::lifting);
+    });
   }
 
   // Lists the programs bundled with skep, such as runc, and the nodes that use them. Operating

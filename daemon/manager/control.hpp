@@ -227,6 +227,9 @@ class Control {
   // The digests of the blobs that this manager stores for the images with these digests. push_image()
   // doesn't need them in the runtime.
   virtual asio::awaitable<Result<Digests>> stored_blobs(Digests images) = 0;
+  // The next bytes of one of those, from `offset` on; none at its end.
+  virtual asio::awaitable<Result<std::string>> read_stored_blob(std::string image, std::string blob,
+                                                                uint64_t offset) = 0;
 
   // Those of this node's `volumes` that a prune must leave; none outside a cluster. Errors: unavailable
   // without a leader.

@@ -177,7 +177,7 @@ inline constexpr model::StandbyFailure::Kind kLast<model::StandbyFailure::Kind> 
     model::StandbyFailure::Kind::lacks_base;
 template <>
 inline constexpr model::StandbyChange::Kind kLast<model::StandbyChange::Kind> =
-    model::StandbyChange::Kind::end;
+    model::StandbyChange::Kind::dismiss;
 template <>
 inline constexpr model::StandbyChange::Job kLast<model::StandbyChange::Job> =
     model::StandbyChange::Job::release;

@@ -2,6 +2,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <nlohmann/json.hpp>
 
+#include "core/base/text.hpp"
+#include "core/data/where.hpp"
+#include "core/rules/features.hpp"
 #include "core/scheduler/groups.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/handler/context.hpp"
@@ -50,6 +53,14 @@ Answer inspect_node(Context& context, const Request& request, Exchange&) {
   co_return Response::json(docker_json::node_to_json(node_view(context.control.leader(), *node)));
 }
 
+// Docker sends no body with such a response, and its clients ignore ours.
+Response response_with(const std::string& warning) {
+  if (warning.empty()) return Response::empty(200);
+  nlohmann::ordered_json answer;
+  answer["Warnings"].push_back(warning);
+  return Response::json(json_line(answer));
+}
+
 Answer update_node(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   SKEP_CO_TRY_ASSIGN(const uint64_t version, need_version(request));
@@ -60,10 +71,29 @@ Answer update_node(Context& context, const Request& request, Exchange&) {
   const std::string warning = drains ? scheduler::drain_warning(*store, *node) : "";
   const manager::UpdateNode update{node->id, version, spec};
   SKEP_CO_TRY(co_await context.control.write(update));
-  if (warning.empty()) co_return Response::empty(200);
-  nlohmann::ordered_json answer;  // Docker sends no body here, and its clients ignore ours
-  answer["Warnings"].push_back(warning);
-  co_return Response::json(json_line(answer));
+  co_return response_with(warning);
+}
+
+// The machine is often wiped next.
+std::string removal_warning(const store::View& store, const model::Node& node) {
+  constexpr size_t kNamedMax = 10;
+  std::set<std::string> things;
+  for (const data::DataRow& row : data::on(store, node.id)) {
+    if (row->state == model::Data::State::live && !row->shared && !row->reported_shared &&
+        !row->unwritten)
+      things.insert("the data of " + row->name);
+  }
+  for (const model::FeatureRules* feature : model::feature_rules()) {
+    if (feature->add_only_there) feature->add_only_there(store, node.id, things);
+  }
+  if (things.empty()) return "";
+  std::vector<std::string> named(things.rbegin(), things.rend());
+  if (named.size() > kNamedMax) {
+    named.resize(kNamedMax);
+    named.push_back("and " + std::to_string(things.size() - kNamedMax) + " more");
+  }
+  return node.shown_name() + " has " + model::join(named, ", ") +
+         "; keep its disk for as long as you may need that";
 }
 
 Answer remove_node(Context& context, const Request& request, Exchange&) {
@@ -71,8 +101,9 @@ Answer remove_node(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::Row<model::Node> node,
                      find_node(*store, request.parameter("id")));
   const manager::RemoveNode remove{node->id, request.query_flag("force")};
+  const std::string warning = removal_warning(*store, *node);
   SKEP_CO_TRY(co_await context.control.write(remove));
-  co_return Response::empty(200);
+  co_return response_with(warning);
 }
 
 }  // namespace

@@ -10,6 +10,7 @@
 
 #include "core/base/text.hpp"
 #include "core/data/where.hpp"
+#include "core/orchestrator/share_writers.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/networks.hpp"
@@ -65,6 +66,19 @@ void add_move_warnings(const store::View& store, const model::Task& task, std::s
   }
 }
 
+// Says why a replica isn't replaced, if `task` or the one before it may still write to a share from a silent node.
+std::string writer_warning(const store::View& store, const model::Task& task) {
+  const store::Row<model::Task> writer = task.desired == model::TaskState::ready
+                                             ? orchestrator::writer_before(store, task)
+                                             : store.task(task.id);
+  if (!writer || !store::is_silent(store, writer->node) ||
+      !orchestrator::may_still_write(store, *writer))
+    return "";
+  return "waits until " + store.node(writer->node)->shown_name() +
+         " is known to have stopped writing to " +
+         orchestrator::share_written_alone(store, *writer) + "; see `skep status`";
+}
+
 }  // namespace
 
 model::TaskState shown_desired_state(const store::View& store, const model::Task& task) {
@@ -102,6 +116,8 @@ docker_json::TaskView TaskViews::of(const model::Task& task) {
   if (task.ended()) view.task.status.host_ports.clear();  // also if the managers ended it
   view.error = task.status.error();
   if (serves && service && view.error.empty()) view.error = port_warning(task, *service);
+  if (view.error.empty() && task.wanted() && !view.spec.container.mounts.empty())
+    view.error = writer_warning(store_, task);
   if (!view.spec.container.mounts.empty()) add_move_warnings(store_, task, view.error);
   return view;
 }

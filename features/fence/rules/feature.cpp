@@ -49,7 +49,8 @@ std::string assess(const store::View& view, model::WallTime,
   });
   if (count == 0) return "";
   return std::to_string(armed) + " of " + std::to_string(count) +
-         " with a single writer can change nodes without a person";
+         " with a single writer can change nodes without a person" +
+         (armed < count ? "; see the check survival" : "");
 }
 
 }  // namespace

@@ -264,6 +264,14 @@ void add_standby_commands(Command root, const Daemon& daemon) {
         SKEP_TRY(switch_over(daemon, set, words.size() > 1 ? words[1] : ""));
         return 0;
       });
+  group.command("dismiss", "Remove the notice of a promotion", "REPLICA [REPLICA...]")
+      .run([&](const Strings& names) {
+        return cli::request_each(names, [&](const std::string& name) {
+          return find_set(daemon, name).and_then([&](const Json& set) {
+            return daemon.del(path_of(set, "promotion"));
+          });
+        });
+      });
   const Command go_on = group.command(
       "resume", "Let this node's replicas go on although both their witnesses are lost");
   bool& is_sure = go_on.own<bool>();
@@ -362,6 +370,8 @@ skep standby convert shop_db
 skep standby switch shop_db
 # Its node has crashed: go on from the copy
 skep standby promote shop_db
+# You have dealt with the writes that a promotion has left behind
+skep standby dismiss shop_db
 # On the last node of three, when the two others are off
 skep standby resume
 )text";

@@ -6,6 +6,7 @@
 //                                       "HasLeft", "Unchecked", "IDs", "Copy", "Others", "Losers"}]
 //   POST /standbys/ID/move?to=          begins a switch, and answers {"To"}; the set's own node calls it off
 //   POST /standbys/ID/promote?to=       returns when the copy on that node is the live volume
+//   DELETE /standbys/ID/promotion       clears "Promotion"
 //
 // "Copy" is null or {"Node", "Hostname", "TakenAt", "Age"}. "Others" are the nodes that have or may have a
 // copy besides, and "Losers" those whose data has yet to become a spare. "IDs" has one for each volume.
@@ -45,7 +46,8 @@ nlohmann::json describe(const store::View& view, const Set& set, model::WallTime
       {"State", kStateNames[static_cast<size_t>(standing.state)]},
       {"Auto", standing.automatic},
       {"Promotion", standing.promotion},
-      {"Problem", standing.problem ? standing.problem->what + ": " + standing.problem->why : ""},
+      {"Problem",
+       standing.problem ? standing.problem->what + ": " + standing.problem->why : standing.excuse},
       {"MoveTo", row.move_to ? row.move_to.str() : ""},
       {"Failure", failure_text(view, row)},
       {"HasLeft", !view.node(row.node) || view.node(row.node)->has_left()},
@@ -163,6 +165,16 @@ Answer promote(Context& context, const Request& request, Exchange&) {
   }
 }
 
+Answer dismiss(Context& context, const Request& request, Exchange&) {
+  SKEP_CO_TRY_ASSIGN(const store::View* view, api::need_store(context));
+  SKEP_CO_TRY_ASSIGN(const Set set, named_set(*view, request));
+  model::StandbyChange change = wish_for(set, {});
+  change.kind = model::StandbyChange::Kind::dismiss;
+  const model::FeatureRequest write = request_for(change);
+  SKEP_CO_TRY(co_await context.control.write(write));
+  co_return Response::empty(204).about("standby", set.latest().set);
+}
+
 void add_standby_metrics(api::Exposition& out, const store::View& view) {
   for (const Set& set : sets_in(view)) {
     if (set.latest().retired) continue;
@@ -186,6 +198,7 @@ const api::Routes kRoutes = {
     {"GET", "/skep/v1/standbys", &list_sets, api::kStackRead, Fresh::preferred},
     {"POST", "/skep/v1/standbys/{id}/move", &move, Role::admin, Fresh::required},
     {"POST", "/skep/v1/standbys/{id}/promote", &promote, Role::admin},
+    {"DELETE", "/skep/v1/standbys/{id}/promotion", &dismiss, Role::admin, Fresh::required},
     {"POST", "/skep/v1/standby-node/{action}", &serve_node, Role::admin},
 };
 

@@ -101,6 +101,15 @@ std::string way_to_data(const store::View& view, const model::Data& data) {
   return has_copy ? "it has a standby copy: see skep standby ls" : "";
 }
 
+void add_unsent_writes(const store::View& view, model::NodeId node, std::set<std::string>& things) {
+  view.each<model::Standby>([&](const store::Row<model::Standby>& row) {
+    for (const model::StandbyCopy& copy : row->copies) {
+      if (copy.node == node && copy.keep_before != 0)
+        things.insert("the last writes to volume " + row->name + " before its promotion");
+    }
+  });
+}
+
 // Whether the service runs, and yet nothing of it has a standby, or gets one with its first write.
 bool lacks_volumes(const store::View& view, const model::Service& service) {
   if (std::ranges::any_of(view.spec_of(service)->task.container.mounts, &model::is_observed))
@@ -172,6 +181,7 @@ constinit const model::FeatureRules kRules = {
     .moves_data_of = &moves_data_of,
     .delays_shutdown = &is_switching_off,
     .way_to_data = &way_to_data,
+    .add_only_there = &add_unsent_writes,
     .apply = &apply_request,
     .assess = &assess,
 };

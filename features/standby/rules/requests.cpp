@@ -77,6 +77,12 @@ struct Write {
     return {};
   }
 
+  // The times stay, because they count towards the daily limit.
+  Status dismiss() const {
+    edit([](Standby& row) { row.promotion_note.clear(); });
+    return {};
+  }
+
   Status begin() const {
     if (std::ranges::any_of(set.rows, [&](const auto& row) { return row->epoch >= change.epoch; }))
       return fail(ErrorKind::invalid, "a job needs a new epoch");
@@ -199,13 +205,13 @@ struct Write {
     const model::Standby& row = set.latest();
     const std::string what = fmt::format(
         "{0} went on from its copy on {1} at {2} UTC, because {3} fell silent. It lacks up to {4} "
-        "of writes, and {5} more if {3} was only cut off. Once {3} is back, it has them in a "
+        "of writes, and {5} more if {3} was only cut off. From its return on, {3} keeps them in a "
         "volume whose name begins with {6}.spare-",
         row.set, other->shown_name(), model::time_text(now).substr(0, 19).replace(10, 1, " "),
         row.hostname, age_text(age_of(draft, set, *set.standby(), now)),
         age_text(fence_of(draft, set)->lease), set.rows.front()->name);
     constexpr size_t kNoteBytesMax = 1000;  // about four promotions
-    const bool keeps_earlier = !row.promoted_at.empty() &&
+    const bool keeps_earlier = !row.promoted_at.empty() && !row.promotion_note.empty() &&
                                now - row.promoted_at.back() < kPromotionShownFor &&
                                row.promotion_note.size() < kNoteBytesMax;
     const std::string note = keeps_earlier ? what + ". Before that, " + row.promotion_note : what;
@@ -301,14 +307,15 @@ Status apply_request(store::Draft& draft, std::string_view data, model::IdSource
   SKEP_TRY_ASSIGN(const StandbyChange change, codec::decode(message));
   const store::Row<Standby> first =
       change.rows.empty() ? nullptr : draft.get(change.rows.front().id);
-  const bool is_wish = change.kind == StandbyChange::Kind::wish;
+  const bool is_of_job =
+      change.kind == StandbyChange::Kind::begin || change.kind == StandbyChange::Kind::end;
   const auto is_same = [&](const store::Row<Standby>& row, const StandbyChange::Row& named) {
-    return row->id == named.id && (is_wish ? !row->retired : row->epoch == named.epoch);
+    return row->id == named.id && (is_of_job ? row->epoch == named.epoch : !row->retired);
   };
   if (!first || !std::ranges::equal(set_of(draft, first).rows, change.rows, is_same))
     return fail(ErrorKind::conflict, "the standby has changed meanwhile; try again");
   const Write write{draft, change, set_of(draft, first), ids, now};
-  if (is_wish) return write.wish();
+  if (!is_of_job) return change.kind == StandbyChange::Kind::wish ? write.wish() : write.dismiss();
   const bool needs_other =
       change.node || (change.job != JobKind::check && change.job != JobKind::release);
   if (needs_other && (change.node == first->node ||

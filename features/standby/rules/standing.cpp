@@ -38,8 +38,9 @@ struct Assessment {
   void blame(model::NodeId id) {
     const store::Row<model::Node> node = view.node(id);
     if (node && node->is_down()) standing.problem->caused_by = id;
-    if (node && (node->is_shutting_down() || node->status.away_until > now))
-      standing.problem.reset();
+    if (!node || (!node->is_shutting_down() && node->status.away_until <= now)) return;
+    standing.excuse = standing.problem->what + "; " + node->shown_name() + " is expected back";
+    standing.problem.reset();
   }
 
   void report_loss(State state, std::string what, const std::string& otherwise) {
@@ -162,8 +163,10 @@ struct Assessment {
       if (!standing.problem && standing.state == State::ok) assess_takeover();
     }
     if (is_automatic(view, set)) assess_automatic();
-    if (!row.promoted_at.empty() && now - row.promoted_at.back() < kPromotionShownFor)
-      standing.promotion = row.promotion_note;
+    if (!row.promoted_at.empty() && !row.promotion_note.empty() &&
+        now - row.promoted_at.back() < kPromotionShownFor)
+      standing.promotion =
+          row.promotion_note + "; `skep standby dismiss " + row.set + "` removes this notice";
     return standing;
   }
 };

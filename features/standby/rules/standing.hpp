@@ -31,6 +31,8 @@ struct Standing {
   std::string automatic =
       "off";                // whether it is promoted without a person: "armed", "arming" or "no"
   std::string promotion{};  // Standby::promotion_note, for a week
+  std::string
+      excuse{};  // why the state isn't ok, if that is no problem because a node is expected back
 };
 inline constexpr std::array<std::string_view, 11> kStateNames = {
     "ok",   "checking",    "copying",  "moving",   "behind", "unusable",

@@ -42,9 +42,10 @@ std::string assess(const store::View& view, model::WallTime now, std::vector<sta
       status::asks_only_managers(view))
     return "";
   std::vector<std::string> lines;
+  std::set<std::string> assumed;
   view.each_node([&](const store::Row<model::Node>& node) {
     if (!node->is_ready()) return;
-    const Losses losses = losses_of(view, *node, now);
+    const Losses losses = losses_of(view, *node, now, assumed);
     if (losses.empty() && !data::quorum_outlives(view, node->id))
       lines.push_back(
           "if " + node->shown_name() +
@@ -64,7 +65,11 @@ std::string assess(const store::View& view, model::WallTime now, std::vector<sta
         "and " + std::to_string(lines.size() - kLinesMax + 1) + " more such cases";
     lines.resize(kLinesMax);
   }
-  return lines.empty() ? "any one node may die" : model::join(lines, "\n");
+  if (lines.empty())
+    return "any one node may die" + (assumed.empty() ? "" : ", if all have " + listed(assumed));
+  if (!assumed.empty())
+    lines.push_back("more would stay down unless all nodes have " + listed(assumed));
+  return model::join(lines, "\n");
 }
 
 }  // namespace

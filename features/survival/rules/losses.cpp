@@ -5,11 +5,14 @@
 
 #include <algorithm>
 
+#include "core/data/bound_paths.hpp"
 #include "core/data/fences.hpp"
 #include "core/orchestrator/restart.hpp"
 #include "core/orchestrator/share_writers.hpp"
 #include "core/rules/constraint.hpp"
+#include "core/rules/local_volumes.hpp"
 #include "core/rules/modes.hpp"
+#include "core/rules/mounts.hpp"
 #include "core/scheduler/volume_nodes.hpp"
 
 namespace skep::survival {
@@ -146,6 +149,19 @@ std::string why_down(const store::View& view, const model::Task& task, Room& roo
   return why;
 }
 
+// Leaves out what every machine has, such as /etc/localtime, and a folder for writing that a node would create.
+std::set<std::string> unchecked_paths(const model::ServiceSpec& spec) {
+  std::set<std::string> paths;
+  for (const model::Mount& mount : spec.task.container.mounts) {
+    const bool is_created = mount.bind && mount.bind->create_mountpoint && !mount.read_only;
+    if (mount.type == model::MountType::bind && !is_created &&
+        !model::is_machine_path(mount.source))
+      paths.insert(model::clean_path(mount.source));
+  }
+  for (const std::string& checked : data::read_paths(spec)) paths.erase(checked);
+  return paths;
+}
+
 bool has_spare_node(const store::View& view, const model::FloatingAddress& address,
                     model::NodeId lost) {
   if (address.spec.kind == model::AddressSpec::Kind::dns) return address.targets.size() > 1;
@@ -159,7 +175,8 @@ bool has_spare_node(const store::View& view, const model::FloatingAddress& addre
 
 }  // namespace
 
-Losses losses_of(const store::View& view, const model::Node& node, model::WallTime now) {
+Losses losses_of(const store::View& view, const model::Node& node, model::WallTime now,
+                 std::set<std::string>& assumed) {
   const std::string leaderless =
       data::quorum_outlives(view, node.id)
           ? ""
@@ -182,6 +199,8 @@ Losses losses_of(const store::View& view, const model::Node& node, model::WallTi
   for (const store::Row<model::Task>& task : moving) {
     const std::string why = leaderless.empty() ? why_down(view, *task, room, now) : leaderless;
     if (!why.empty() && are_last.contains(task->id)) losses[why].insert(task->service_name);
+    if (why.empty() && are_last.contains(task->id))
+      assumed.merge(unchecked_paths(*view.spec_of(*task)));
   }
   for (const model::FloatingAddress& address : view.cluster()->addresses) {
     if (std::ranges::count(address.targets, node.id, &model::AddressTarget::node) == 0) continue;

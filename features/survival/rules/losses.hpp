@@ -16,6 +16,8 @@ namespace skep::survival {
 using Losses = std::map<std::string, std::set<std::string>>;
 
 // Reads the tasks of the node's services, and those of the nodes that would take them.
-Losses losses_of(const store::View& view, const model::Node& node, model::WallTime now);
+// Adds to `assumed` the bound paths that what moves would need on another node, and that no deploy has looked for.
+Losses losses_of(const store::View& view, const model::Node& node, model::WallTime now,
+                 std::set<std::string>& assumed);
 
 }  // namespace skep::survival

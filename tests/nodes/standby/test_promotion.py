@@ -76,11 +76,17 @@ def test_a_replica_that_is_cut_off_falls_silent_before_its_copy_takes_over():
         eventually(lambda: str(hooks.messages()), Matching(rf"db.1 went on from its copy on {second} at .* because {first} fell silent. It lacks up to \d+s"))
         eventually(lambda: second.skep("status", check=False), Matching("^standbys +warning .*It lacks up to"))
         second.skep("notify rm hook")
-    first.playground("heal")
-    eventually(lambda: armed("db")[0], second)
+    assert first.skep("standby ls", stderr=subprocess.STDOUT) == Matching("^WARNING: this manager reaches no leader")
+    said = []
+    with Repeated(lambda: said.append(second.skep("status --all", check=False))):
+        first.playground("heal")
+        eventually(lambda: armed("db")[0], second)
+    assert "standby resume" not in "".join(said)
     (spare,) = volumes_on(first, "data.spare-")
     assert (read_volume(first, spare, "cat /data/who"), served_by(first)) == ("diverged", "copied")
     assert "It lacks up to" in node1.skep("standby ls", stderr=subprocess.STDOUT)
+    node1.skep("standby dismiss db")
+    assert "It lacks up to" not in node1.skep("standby ls", stderr=subprocess.STDOUT) + node1.skep("status", check=False)
 
 
 def test_a_plain_reboot_switches_over_first_and_loses_nothing():
@@ -232,3 +238,16 @@ def test_without_the_label_the_gate_and_the_companions_go():
     node1.skep("service update -d --label-add skep.standby.promote-after=10s --label-add skep.standby.promotions-per-day=100 db")
     node1.skep("service rollback -d db")
     assert node1.get("/services/db")["Spec"]["Labels"]["skep.standby.promote-after"] == "10s"
+
+
+@pytest.mark.endurance
+def test_removing_a_promotions_loser_names_the_writes_that_only_it_has():
+    first, second = armed("db")
+    cut_power(first)
+    eventually(lambda: second.get("/containers/json"))
+    second.skep("node demote", first.name)
+    warning = eventually(lambda: second.skep("node rm", first.name, stderr=subprocess.STDOUT))
+    assert warning == Matching(f"WARNING: {first} has the last writes to volume data before its promotion; keep its disk")
+    first.playground("start")
+    first.skep("swarm leave --force")
+    first.skep("swarm join --token", second.skep("swarm join-token -q manager"), f"{second.address}:2377")

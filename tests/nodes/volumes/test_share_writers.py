@@ -62,5 +62,6 @@ def test_with_a_closed_port_it_waits_for_a_person():
     old.playground("crash")
     said = eventually(lambda: other.skep("status", check=False), Matching("app isn't replaced, because it may still write to share"))
     assert writers() == before
+    eventually(lambda: other.skep("service ps --no-trunc app"), Matching(f"waits until {old} is known to have stopped writing to share"))
     other.skep(said.split("is off, run `skep ")[1].split("`")[0])
     eventually(lambda: len(writers()), len(before) + 1)
