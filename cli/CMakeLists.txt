@@ -13,6 +13,7 @@ skep_library(skep_engine_client
     client/engine_client.cpp client/http.cpp client/ssh.cpp client/user_files.cpp
   LINK skep_os skep_model PRIVATE_LINK skep_cli_text Boost::headers OpenSSL::SSL nlohmann_json::nlohmann_json)
 
+skep_for_speed(client/framed_stream.cpp)
 # Values, tables, templates, histories, the progress display's rules: no socket, no clock.
 skep_library(skep_cli_text
   SOURCES json.cpp values.cpp client/framed_stream.cpp output/listing.cpp output/progress.cpp
@@ -25,7 +26,7 @@ skep_library(skep_no_cli_features SOURCES no_features.cpp LINK skep_model PRIVAT
 skep_library(skep_no_linux_tools SOURCES no_linux_tools.cpp LINK skep_cli_grammar PRIVATE_LINK nlohmann_json::nlohmann_json)
 skep_library(skep_cli_commands
   SOURCES clock.cpp client/daemon.cpp client/registry_login.cpp
-    commands/containers.cpp commands/copy.cpp commands/endpoint_options.cpp commands/events.cpp
+    commands/containers.cpp commands/copy.cpp commands/earlier_image.cpp commands/endpoint_options.cpp commands/events.cpp
     commands/context.cpp commands/examples.cpp commands/run.cpp
     commands/files.cpp commands/images.cpp commands/inspect.cpp commands/logs.cpp commands/mount_option.cpp
     commands/net.cpp commands/networks.cpp commands/nodes.cpp commands/plugin.cpp commands/plugin_view.cpp commands/image_files.cpp
@@ -43,7 +44,7 @@ target_compile_definitions(skep_cli_commands PUBLIC SKEP_VERSION="${SKEP_VERSION
 skep_library(skep_cli_features SOURCES features.cpp LINK skep_cli_commands skep_all_feature_cli)
 
 skep_library(skep_cli_stack
-  SOURCES stack/commands.cpp stack/project_files.cpp stack/watch.cpp
+  SOURCES stack/commands.cpp stack/listings.cpp stack/project_files.cpp stack/watch.cpp
     stack/builds.cpp stack/folder_archive.cpp stack/folders.cpp stack/project_folder.cpp stack/upload_names.cpp
   LINK skep_cli_features skep_cli_commands skep_compose PRIVATE_LINK nlohmann_json::nlohmann_json LibArchive::LibArchive OpenSSL::Crypto)
 

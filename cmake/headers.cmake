@@ -54,6 +54,13 @@ function(skep_headers target)
   endif()
 endfunction()
 
+# skep_for_speed(source...): these files handle each line of a log, so they keep -O2. Call it before their target is made.
+function(skep_for_speed)
+  if(SKEP_OPTIMIZE)
+    set_source_files_properties(${ARGN} PROPERTIES SKIP_PRECOMPILE_HEADERS ON COMPILE_OPTIONS -O2)
+  endif()
+endfunction()
+
 # skep_write(name text): writes a file in out/build/headers, touching it only if its text changes.
 function(skep_write name text)
   set(file ${CMAKE_BINARY_DIR}/headers/${name})

@@ -3,10 +3,14 @@
 #include "cli/client/daemon.hpp"
 
 #include <fmt/core.h>
+#include <sys/stat.h>
 
 #include <cstdio>
+#include <map>
 #include <nlohmann/json.hpp>
+#include <set>
 
+#include "cli/output/copy_bar.hpp"
 #include "core/base/printable.hpp"
 #include "core/base/text.hpp"
 #include "sdk/os/json.hpp"
@@ -26,6 +30,22 @@ Status accepted(const Result<Response>& response) {
   return status ? status : fail(status.error().within("Error response from daemon"));
 }
 
+Result<Json> json_of(const Result<Response>& response, std::string_view path,
+                     Daemon::Shared& shared) {
+  SKEP_TRY(accepted(response));
+  if (response->header("Skep-Stale") && !shared.has_warned.exchange(true))
+    std::fputs("WARNING: this manager reaches no leader, so its answer may be out of date\n",
+               stderr);
+  if (response->body.empty()) return Json();
+  Json parsed = parse_json<Json>(response->body, kAnswerBounds);
+  if (parsed.is_discarded()) {
+    return fail(ErrorKind::internal, "the daemon's answer to " + std::string(path) + " " +
+                                         why_discarded(response->body, kAnswerBounds) + ": " +
+                                         model::printable(response->body.substr(0, 200)));
+  }
+  return parsed;
+}
+
 RequestOptions upload_options(int file = -1) {
   return {.headers = {{"Content-Type", "application/octet-stream"}},
           .timeout = kNoTimeout,
@@ -33,6 +53,48 @@ RequestOptions upload_options(int file = -1) {
 }
 
 }  // namespace
+
+struct Daemon::Memory {
+  std::map<std::string, Result<Response>> answers;  // by EngineClient::whole_path()
+  std::optional<std::set<std::string>> missed;      // during a rehearsal
+};
+
+Daemon Daemon::remembering() const {
+  return {host, node, flags, shared, std::make_shared<Memory>()};
+}
+
+Daemon Daemon::forgetting() const {
+  if (memory) memory->answers.clear();
+  return {host, node, flags, shared};
+}
+
+void Daemon::rehearse(const std::function<void()>& look) const {
+  const Result<EngineClient> engine = on_node(std::nullopt).client();
+  while (engine) {  // otherwise the next request reports the failure
+    memory->missed.emplace();
+    look();
+    const std::vector<std::string> paths(memory->missed->begin(), memory->missed->end());
+    memory->missed.reset();
+    if (paths.empty()) return;
+    std::vector<Result<Response>> answers = engine->request_all(Method::get, paths);
+    for (size_t i = 0; i < paths.size(); ++i)
+      memory->answers.emplace(paths[i], std::move(answers[i]));
+  }
+}
+
+Result<Response> Daemon::request(Method method, std::string_view path, std::string_view body,
+                                 const RequestOptions& options) const {
+  SKEP_TRY_ASSIGN(const EngineClient engine, client());
+  SKEP_ASSERT(!memory || !memory->missed || method == Method::get, "a rehearsal only reads");
+  if (!memory || method != Method::get) return engine.request(method, path, body, options);
+  const std::string key = engine.whole_path(path);
+  if (const auto known = memory->answers.find(key); known != memory->answers.end())
+    return known->second;
+  if (!memory->missed)
+    return memory->answers.emplace(key, engine.request(method, path, body, options)).first->second;
+  memory->missed->insert(key);
+  return fail(ErrorKind::unavailable, "it is yet to be fetched");
+}
 
 Result<Daemon> Daemon::docker_at(const std::string& address) {
   SKEP_TRY(DaemonAddress::parse(address));  // an empty one would mean skepd
@@ -69,23 +131,24 @@ Status Daemon::stay_on_machine() const {
 
 Result<Response> Daemon::call(Method method, std::string_view path, std::string_view body,
                               const RequestOptions& options) const {
-  SKEP_TRY_ASSIGN(const EngineClient engine, client());
-  return engine.call(method, path, body, options);
+  SKEP_TRY_ASSIGN(Response response, request(method, path, body, options));
+  SKEP_TRY(success_of(response));
+  return response;
 }
 
 Result<Json> Daemon::exchange(Method method, std::string_view path, std::string_view body,
                               const RequestOptions& options) const {
-  SKEP_TRY_ASSIGN(const EngineClient engine, client());
-  const Result<Response> response = engine.request(method, path, body, options);
-  SKEP_TRY(accepted(response));
-  if (response->body.empty()) return Json();
-  Json parsed = parse_json<Json>(response->body, kAnswerBounds);
-  if (parsed.is_discarded()) {
-    return fail(ErrorKind::internal, "the daemon's answer to " + std::string(path) + " " +
-                                         why_discarded(response->body, kAnswerBounds) + ": " +
-                                         model::printable(response->body.substr(0, 200)));
-  }
-  return parsed;
+  return json_of(request(method, path, body, options), path, *shared);
+}
+
+std::vector<Result<Json>> Daemon::exchange_all(Method method,
+                                               const std::vector<std::string>& paths) const {
+  const Result<EngineClient> engine = client();
+  if (!engine) return {paths.size(), fail(engine.error())};
+  std::vector<Result<Json>> all;
+  for (const Result<Response>& response : engine->request_all(method, paths))
+    all.push_back(json_of(response, paths[all.size()], *shared));
+  return all;
 }
 
 Result<Json> Daemon::get(std::string_view path) const {
@@ -154,7 +217,12 @@ Result<Json> Daemon::upload(std::string_view path, std::string_view bytes) const
 }
 
 Result<Json> Daemon::upload_file(std::string_view path, int file, Method method) const {
-  return exchange(method, path, {}, upload_options(file));
+  struct stat about {};
+  const bool has_size = ::fstat(file, &about) == 0 && S_ISREG(about.st_mode);
+  CopyBar bar("Sending", has_size ? static_cast<uint64_t>(about.st_size) : 0);
+  RequestOptions options = upload_options(file);
+  options.on_read = [&bar, sent = uint64_t{0}](size_t bytes) mutable { bar(sent += bytes); };
+  return exchange(method, path, {}, options);
 }
 
 Result<HttpCall> Daemon::begin_post(std::string_view path, std::string_view body,

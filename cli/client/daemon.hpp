@@ -5,6 +5,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <optional>
 #include <string>
@@ -24,20 +25,31 @@ namespace skep::cli {
 struct Daemon {
   struct Shared {
     std::mutex mutex;
-    std::optional<EngineClient> client;  // from its first use
+    std::optional<EngineClient> client;    // from its first use
+    std::atomic<bool> has_warned = false;  // of an answer that may be out of date
   };
   std::optional<std::string> host{};  // --host
   std::optional<std::string> node{};  // --node: the daemon forwards all requests to this node
   ConnectionFlags flags{};
   std::shared_ptr<Shared> shared = std::make_shared<Shared>();
+  struct Memory;
+  std::shared_ptr<Memory> memory{};  // see remembering()
 
   // The Docker daemon at `address`. Fails at once if the address is malformed. Doesn't connect.
   static Result<Daemon> docker_at(const std::string& address);
   // Returns a client for the node `other` (an id or a name), which is reached through this daemon.
   // With nullopt, the result addresses this daemon's own node again.
   Daemon on_node(const std::optional<std::string>& other) const {
-    return {host, other, flags, shared};
+    return {host, other, flags, shared, memory};
   }
+  // Returns a client that sends each GET only once, and then repeats its answer. It and its copies are for one thread.
+  Daemon remembering() const;
+  // Makes this client and its copies forget those answers, and returns one that remembers none.
+  Daemon forgetting() const;
+  // Fetches the GETs that `look` makes through this client, all that don't depend on each other in one round trip. For
+  // that, `look` is called several times, and sees an error for each answer that isn't there yet. So it must only read,
+  // and should go on after an error. Requires: this client is from remembering().
+  void rehearse(const std::function<void()>& look) const;
 
   // Returns the context, with its daemon addresses, that the command-line flags and environment
   // variables select. Errors: those of choose_destination().
@@ -64,6 +76,10 @@ struct Daemon {
   Result<Json> exchange(Method method, std::string_view path, std::string_view body,
                         const RequestOptions& options) const;
 
+  // Like get() or del() for each path in turn, but in one round trip.
+  std::vector<Result<Json>> exchange_all(Method method,
+                                         const std::vector<std::string>& paths) const;
+
   // Sends a POST that may take any time, such as a container's wait or stop.
   Result<Json> post_without_timeout(std::string_view path, std::string_view body = {}) const;
 
@@ -85,7 +101,7 @@ struct Daemon {
                   std::chrono::milliseconds timeout = {}) const;
   // Sends raw bytes and returns the JSON response.
   Result<Json> upload(std::string_view path, std::string_view bytes) const;
-  // Sends all that can be read from `file`, without keeping it in memory.
+  // Sends all that can be read from `file`, without keeping it in memory. Shows a CopyBar meanwhile.
   Result<Json> upload_file(std::string_view path, int file, Method method = Method::post) const;
 
   // As EngineClient::call(): the body isn't parsed, and an error has only the daemon's own message.
@@ -93,6 +109,10 @@ struct Daemon {
                         const RequestOptions& options = {}) const;
   // An HTTP client for this daemon. Errors: invalid if the daemon's address is malformed.
   Result<EngineClient> client() const;
+
+ private:
+  Result<Response> request(Method method, std::string_view path, std::string_view body,
+                           const RequestOptions& options) const;
 };
 
 // Sends a POST that asks for an HTTP upgrade to a raw two-way stream. Returns the connection once

@@ -54,8 +54,8 @@ Result<Response> EngineClient::stream(Method method, std::string_view path, std:
                                       const RequestOptions& options, const ChunkSink& sink) const {
   for (bool may_repeat = only_reads(method) && dialer_->is_remote();; may_repeat = false) {
     SKEP_TRY_ASSIGN(Dialer::Link link, dialer_->take());
-    HttpCall call(std::move(link.connection), link.address->authority(), method,
-                  path_prefix_ + std::string(path), body, options);
+    HttpCall call(std::move(link.connection), link.address->authority(), method, whole_path(path),
+                  body, options);
     const Status read = call.read_all(sink);
     if (read && call.is_reusable()) dialer_->put_back({call.release(), link.address});
     if (read) return std::move(call.response());
@@ -63,6 +63,40 @@ Result<Response> EngineClient::stream(Method method, std::string_view path, std:
     if (!may_repeat || has_streamed || read.error().kind != ErrorKind::unavailable)
       return fail(explain_call(read.error(), method, *link.address));
   }
+}
+
+std::vector<Result<Response>> EngineClient::request_all(
+    Method method, const std::vector<std::string>& paths) const {
+  std::vector<Result<Response>> all;
+  const RequestOptions options;
+  while (all.size() < paths.size()) {
+    Result<Dialer::Link> link = dialer_->take();
+    if (!link) {
+      all.resize(paths.size(), fail(link.error()));
+      break;
+    }
+    const std::string host = link->address->authority();
+    HttpCall call(std::move(link->connection), host, method, whole_path(paths[all.size()]), {},
+                  options);
+    for (size_t i = all.size() + 1; i < paths.size(); ++i)
+      call.append(host, method, whole_path(paths[i]));
+    // A daemon that closes the connection after a response has served none of the later requests.
+    for (bool goes_on = true; goes_on;) {
+      if (const Status read = call.read_all(); !read) {
+        if (only_reads(method) && read.error().kind == ErrorKind::unavailable) {
+          all.push_back(request(method, paths[all.size()]));
+        } else {
+          all.resize(paths.size(), fail(explain_call(read.error(), method, *link->address)));
+        }
+        break;
+      }
+      all.emplace_back(std::move(call.response()));
+      goes_on = all.size() < paths.size() && call.has_next();
+      if (goes_on) call.next(options.timeout);
+    }
+    if (call.is_reusable()) dialer_->put_back({call.release(), link->address});
+  }
+  return all;
 }
 
 Result<Response> EngineClient::call(Method method, std::string_view path, std::string_view body,
@@ -76,7 +110,7 @@ Result<HttpCall> EngineClient::begin_post(std::string_view path, std::string_vie
                                           const RequestOptions& options) const {
   SKEP_TRY_ASSIGN(Dialer::Link link, dialer_->take());
   HttpCall call(std::move(link.connection), link.address->authority(), Method::post,
-                path_prefix_ + std::string(path), body, options);
+                whole_path(path), body, options);
   Status read = call.read_head();
   if (read && call.response().status >= 400) read = call.read_all();
   if (!read) return fail(explain_call(read.error(), Method::post, *link.address));

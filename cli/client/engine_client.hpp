@@ -30,6 +30,11 @@ class EngineClient {
   Result<Response> stream(Method method, std::string_view path, std::string_view body,
                           const RequestOptions& options, const ChunkSink& sink) const;
 
+  // Sends a GET or a DELETE for each path, all in one round trip. The daemon serves them in this order. Returns
+  // what request() would for each.
+  std::vector<Result<Response>> request_all(Method method,
+                                            const std::vector<std::string>& paths) const;
+
   // Combines request() and success_of(): a status of 400 or above is an Error.
   Result<Response> call(Method method, std::string_view path, std::string_view body = {},
                         const RequestOptions& options = {}) const;
@@ -40,6 +45,8 @@ class EngineClient {
 
   // Returns a copy of this client whose requests the daemon forwards to `node`.
   EngineClient on_node(std::string_view node) const;
+  // What a client without a node would have to request for `path`.
+  std::string whole_path(std::string_view path) const { return path_prefix_ + std::string(path); }
   // The source of this client's connections.
   Dialer& dialer() const { return *dialer_; }
   // The daemon's address, for messages.

@@ -31,10 +31,24 @@ const char* name_of(Method method) {
   return kNames[static_cast<size_t>(method)];
 }
 
+// The request's line and its Host header.
+std::string start_of_request(std::string_view host, Method method, std::string_view path) {
+  std::string head = std::string(name_of(method)) + " ";
+  // Escape spaces and unprintable bytes. The path may contain an id chosen by a worker, which could
+  // otherwise inject a line break into the HTTP request.
+  for (const char c : path) head += c > ' ' && c <= '~' ? std::string(1, c) : url_escape({&c, 1});
+  return head + fmt::format(" HTTP/1.1\r\nHost: {}\r\n", host);
+}
+
 }  // namespace
 
 class HttpCall::Parser final : public http::basic_parser<false> {
  public:
+  Parser() {
+    header_limit(kHeadBytesMax);
+    body_limit(UINT64_MAX);
+  }
+
   Response response;
 
  private:
@@ -67,15 +81,10 @@ HttpCall::HttpCall(Connection connection, std::string_view host, Method method,
       body_(body),
       body_file_(options.body_file),
       body_silence_(options.body_silence),
+      on_read_(options.on_read),
       deadline_(deadline_after(options.timeout)) {
-  parser_->header_limit(kHeadBytesMax);
-  parser_->body_limit(UINT64_MAX);
   parser_->skip(method == Method::head);
-  std::string head = std::string(name_of(method)) + " ";
-  // Escape spaces and unprintable bytes. The path may contain an id chosen by a worker, which could
-  // otherwise inject a line break into the HTTP request.
-  for (const char c : path) head += c > ' ' && c <= '~' ? std::string(1, c) : url_escape({&c, 1});
-  head += fmt::format(" HTTP/1.1\r\nHost: {}\r\n", host);
+  std::string head = start_of_request(host, method, path);
   bool has_type = false;
   for (const Header& header : options.headers) {
     has_type = has_type || same_name(header.name, "Content-Type");
@@ -98,9 +107,22 @@ Response& HttpCall::response() {
   return parser_->response;
 }
 
+void HttpCall::append(std::string_view host, Method method, std::string_view path) {
+  connection_.queue(start_of_request(host, method, path) + "\r\n");
+}
+
+void HttpCall::next(std::chrono::milliseconds timeout) {
+  parser_ = std::make_unique<Parser>();
+  deadline_ = deadline_after(timeout);
+}
+
+bool HttpCall::has_next() const {
+  return parser_->is_done() && parser_->keep_alive();
+}
+
 bool HttpCall::is_reusable() const {
-  return parser_->is_done() && parser_->keep_alive() && body_.empty() && body_file_ < 0 &&
-         connection_.wants_more() && !connection_.has_ended();
+  return has_next() && body_.empty() && body_file_ < 0 && connection_.wants_more() &&
+         !connection_.has_ended();
 }
 
 // Waits until some of the request has been sent, or some of the response has arrived.
@@ -122,6 +144,7 @@ Status HttpCall::transfer() {
   connection_.queue({piece, static_cast<size_t>(got)});
   connection_.queue("\r\n");
   if (got == 0) body_file_ = -1;
+  if (on_read_) on_read_(static_cast<size_t>(got));
   return {};
 }
 

@@ -41,6 +41,7 @@ struct RequestOptions {
   // The upload is aborted if that file yields no data for this long. The daemon has timed out by
   // then, and `volume restore` must end so that the tasks that it has stopped can start again.
   std::chrono::minutes body_silence{2};
+  std::function<void(size_t bytes)> on_read{};  // called for each piece of that file
 };
 
 // Receives the next chunk of a streamed response, on the calling thread. Returning `false` ends the
@@ -57,6 +58,13 @@ class HttpCall {
            std::string_view body, const RequestOptions& options);
   HttpCall(HttpCall&&) noexcept;
   ~HttpCall();
+
+  // Queues a further request without a body behind this one, so that both take one round trip.
+  void append(std::string_view host, Method method, std::string_view path);
+  // Turns to the response of the next of those. Requires: has_next().
+  void next(std::chrono::milliseconds timeout);
+  // Whether this response is whole, and another can follow it.
+  bool has_next() const;
 
   // Sends the request, and reads the response's status and headers.
   Status read_head();
@@ -80,6 +88,7 @@ class HttpCall {
   std::string_view body_;  // what isn't queued yet
   int body_file_;          // negative after its end
   std::chrono::minutes body_silence_;
+  std::function<void(size_t)> on_read_;
   Deadline deadline_;
 };
 

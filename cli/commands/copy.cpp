@@ -1,4 +1,4 @@
-// `skep cp`: copies a file or a folder into or out of a container, by way of a tar in a temporary file.
+// `skep cp`: copies a file or a folder into or out of a container, as a tar that is streamed.
 //
 // As with `docker cp`, the copy goes into the destination if that is a folder, and otherwise takes its
 // name. A source that ends in "/." stands for the folder's contents. The tar from a container is hostile:
@@ -6,18 +6,22 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <archive.h>
 #include <archive_entry.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
+#include <atomic>
 #include <filesystem>
 #include <nlohmann/json.hpp>
+#include <thread>
 
 #include "cli/commands/commands.hpp"
-#include "cli/output/new_file.hpp"
+#include "cli/output/copy_bar.hpp"
 #include "core/base/base64.hpp"
 #include "core/base/printable.hpp"
 #include "lib/os_error.hpp"
-#include "sdk/os/files.hpp"
 #include "sdk/os/json.hpp"
+#include "sdk/os/platform.hpp"
+#include "sdk/os/sockets.hpp"
 
 namespace skep::cli {
 namespace {
@@ -52,7 +56,7 @@ Status archive_status(archive* handle, la_ssize_t result) {
 }
 
 // Passes all entries from `reader` to `writer`, with the names that `rename` gives them.
-Status copy_entries(archive* reader, archive* writer,
+Status pass_entries(archive* reader, archive* writer,
                     const std::function<std::string(std::string)>& rename) {
   std::string buffer(128 << 10, '\0');
   for (archive_entry* entry = nullptr;;) {
@@ -77,7 +81,44 @@ Status copy_entries(archive* reader, archive* writer,
   }
 }
 
-Status copy_out(const Daemon& daemon, const CopyEnd& from, const std::string& to, int tar) {
+// After an error, `writer` doesn't fill up the file that it has begun.
+Status copy_entries(archive* reader, archive* writer,
+                    const std::function<std::string(std::string)>& rename) {
+  const Status passed = pass_entries(reader, writer, rename);
+  if (!passed) archive_write_fail(writer);
+  return passed;
+}
+
+// Runs `produce` and `consume` at once, each with its end of a socket. An error of `produce` comes first, unless the
+// other has left before.
+Status pipe_through(const std::function<Status(int)>& produce,
+                    const std::function<Status(int)>& consume) {
+  constexpr int kBufferBytes = 1 << 20;
+  SKEP_TRY_ASSIGN(os::SocketPair ends, os::socket_pair(SOCK_STREAM));
+  ::setsockopt(ends.theirs.get(), SOL_SOCKET, SO_SNDBUF, &kBufferBytes,
+               sizeof kBufferBytes);  // a failure costs only speed
+  std::atomic<bool> has_left = false;
+  Status produced;
+  std::thread producer([&] {
+    const Status own = produce(ends.theirs.get());
+    if (!has_left) produced = own;
+    ends.theirs.reset();
+  });
+  const Status consumed = consume(ends.ours.get());
+  has_left = true;
+  ends.ours.reset();
+  producer.join();
+  return produced ? consumed : produced;
+}
+
+bool send_all(int socket, std::string_view bytes) {
+  for (ssize_t sent = 0; !bytes.empty(); bytes.remove_prefix(static_cast<size_t>(sent))) {
+    if ((sent = ::send(socket, bytes.data(), bytes.size(), MSG_NOSIGNAL)) < 0) return false;
+  }
+  return true;
+}
+
+Status copy_out(const Daemon& daemon, const CopyEnd& from, const std::string& to) {
   std::error_code error;
   fs::path top = fs::weakly_canonical(fs::absolute(to, error), error);
   if (fs::is_directory(top, error)) {
@@ -85,26 +126,33 @@ Status copy_out(const Daemon& daemon, const CopyEnd& from, const std::string& to
   } else if (to.ends_with('/') || !fs::is_directory(top.parent_path(), error)) {
     return fail(ErrorKind::not_found, "the folder of " + to + " doesn't exist; create it first");
   }
-  Status kept;
-  SKEP_TRY(daemon.stream(from.archive_at(from.path), [&](std::string_view bytes) {
-    kept = or_error(ErrorKind::internal, os::write_all(tar, bytes, "a temporary file"));
-    return kept.has_value();
-  }));
-  SKEP_TRY(kept);
-  if (::lseek(tar, 0, SEEK_SET) != 0) return fail_errno("can't read a temporary file");
-  const OwnedArchive reader(archive_read_new(), &archive_free),
-      writer(archive_write_disk_new(), &archive_free);
-  archive_read_support_format_tar(reader.get());
-  SKEP_TRY(archive_status(reader.get(), archive_read_open_fd(reader.get(), tar, 1 << 16)));
-  archive_write_disk_set_options(writer.get(), ARCHIVE_EXTRACT_TIME |
-                                                   ARCHIVE_EXTRACT_SECURE_SYMLINKS |
-                                                   ARCHIVE_EXTRACT_SECURE_NODOTDOT);
-  return copy_entries(reader.get(), writer.get(), [&](const std::string& name) {
-    return top.string() + name.substr(std::min(name.find('/'), name.size()));
+  const auto download = [&](int tar) {
+    CopyBar bar("Receiving", 0);
+    uint64_t received = 0;
+    return daemon.stream(from.archive_at(from.path), [&](std::string_view bytes) {
+      bar(received += bytes.size());
+      return send_all(tar, bytes);
+    });
+  };
+  return pipe_through(download, [&](int tar) -> Status {
+    const OwnedArchive reader(archive_read_new(), &archive_free),
+        writer(archive_write_disk_new(), &archive_free);
+    archive_read_support_format_tar(reader.get());
+    SKEP_TRY(archive_status(reader.get(), archive_read_open_fd(reader.get(), tar, kPieceBytes)));
+    // A file is replaced only once its successor is whole.
+    archive_write_disk_set_options(
+        writer.get(), ARCHIVE_EXTRACT_TIME | ARCHIVE_EXTRACT_SAFE_WRITES |
+                          ARCHIVE_EXTRACT_SECURE_SYMLINKS | ARCHIVE_EXTRACT_SECURE_NODOTDOT);
+    SKEP_TRY(copy_entries(reader.get(), writer.get(), [&](const std::string& name) {
+      return top.string() + name.substr(std::min(name.find('/'), name.size()));
+    }));
+    // A tar that is cut off between two files looks whole, so the download must have its say.
+    for (char rest[1024]; ::read(tar, rest, sizeof rest) > 0;) continue;
+    return {};
   });
 }
 
-Status copy_in(const Daemon& daemon, const CopyEnd& from, const CopyEnd& to, int tar) {
+Status copy_in(const Daemon& daemon, const CopyEnd& from, const CopyEnd& to) {
   constexpr int64_t kFolderBit = int64_t{1} << 31;  // of Go's file mode
   const Result<Response> found = daemon.call(Method::head, to.archive_at(to.path + "/."));
   const std::string about =
@@ -113,23 +161,34 @@ Status copy_in(const Daemon& daemon, const CopyEnd& from, const CopyEnd& to, int
       to.path.ends_with('/') ||
       (integer_at(parse_json<Json>(model::from_base64(about).value_or("")), "/mode") &
        kFolderBit) != 0;
-  const OwnedArchive reader(archive_read_disk_new(), &archive_free),
-      writer(archive_write_new(), &archive_free);
+  const OwnedArchive reader(archive_read_disk_new(), &archive_free);
   archive_read_disk_set_behavior(reader.get(), ARCHIVE_READDISK_NO_XATTR | ARCHIVE_READDISK_NO_ACL |
                                                    ARCHIVE_READDISK_NO_FFLAGS |
                                                    ARCHIVE_READDISK_NO_SPARSE);
-  archive_write_set_format_gnutar(writer.get());
-  SKEP_TRY(archive_status(writer.get(), archive_write_open_fd(writer.get(), tar)));
   SKEP_TRY(archive_status(reader.get(), archive_read_disk_open(reader.get(), from.path.c_str())));
-  SKEP_TRY(copy_entries(reader.get(), writer.get(), [&](const std::string& name) {
-    const std::string rest = name.substr(std::min(from.path.size(), name.size()));
-    return (is_into ? from.name() : to.name()) +
-           (rest.empty() || rest.starts_with('/') ? "" : "/") + rest;
-  }));
-  if (::lseek(tar, 0, SEEK_SET) != 0) return fail_errno("can't read a temporary file");
+  const auto pack = [&](int tar) -> Status {
+    const OwnedArchive writer(archive_write_new(), &archive_free);
+    const auto send = [](archive*, void* socket, const void* bytes, size_t size) -> la_ssize_t {
+      return send_all(*static_cast<int*>(socket), {static_cast<const char*>(bytes), size})
+                 ? static_cast<la_ssize_t>(size)
+                 : -1;
+    };
+    archive_write_set_format_gnutar(writer.get());
+    archive_write_set_bytes_per_block(writer.get(), kPieceBytes);
+    archive_write_set_bytes_in_last_block(writer.get(), 1);
+    SKEP_TRY(archive_status(writer.get(),
+                            archive_write_open(writer.get(), &tar, nullptr, send, nullptr)));
+    return copy_entries(reader.get(), writer.get(), [&](const std::string& name) {
+      const std::string rest = name.substr(std::min(from.path.size(), name.size()));
+      return (is_into ? from.name() : to.name()) +
+             (rest.empty() || rest.starts_with('/') ? "" : "/") + rest;
+    });
+  };
   const std::string folder = is_into ? to.path : fs::path("/" + to.path).parent_path().string();
-  SKEP_TRY(daemon.upload_file(to.archive_at(folder) + "&noOverwriteDirNonDir=1", tar, Method::put));
-  return {};
+  return pipe_through(pack, [&](int tar) {
+    return daemon.upload_file(to.archive_at(folder) + "&noOverwriteDirNonDir=1", tar, Method::put)
+        .map([](const Json&) {});
+  });
 }
 
 }  // namespace
@@ -145,9 +204,8 @@ void add_copy_command(Command parent, const Daemon& daemon) {
                       "name one path of this computer, and one as CONTAINER:PATH");
         if (from.path == "-" || to.path == "-")
           return fail(ErrorKind::unimplemented, "a tar stream is not implemented; use `docker cp`");
-        SKEP_TRY_ASSIGN(const Descriptor tar, unnamed_file());
-        SKEP_TRY(to.container.empty() ? copy_out(daemon, from, to.path, tar.get())
-                                      : copy_in(daemon, from, to, tar.get()));
+        SKEP_TRY(to.container.empty() ? copy_out(daemon, from, to.path)
+                                      : copy_in(daemon, from, to));
         return 0;
       });
 }

@@ -58,6 +58,20 @@ Status ZstdWriter::check(long result) const {
   return fail_errno("can't write an archive in TMPDIR or /var/tmp", number > 0 ? number : EINVAL);
 }
 
+void ImageFiles::rely_on(const EarlierImage& earlier) {
+  known_.insert(earlier.layers.begin(), earlier.layers.end());
+  manifests_.insert(manifests_.end(), earlier.manifests.begin(), earlier.manifests.end());
+}
+
+// An attestation has a config too, but no architecture.
+size_t ImageFiles::count_images() const {
+  return static_cast<size_t>(std::ranges::count_if(blobs_, [&](const auto& blob) {
+    if (start_of(blob.first, 1).value_or("") != "{") return false;
+    const Json config = parse_json<Json>(start_of(blob.first, kImageDocumentBytesMax).value_or(""));
+    return config.contains("rootfs") && text_at(config, "/architecture") != "unknown";
+  }));
+}
+
 Result<std::string> ImageFiles::add_document(const Json& document) {
   std::string text = compact(document);
   return add_blob([&]() -> Result<std::string> { return std::exchange(text, std::string()); });
@@ -88,6 +102,34 @@ Result<std::string> ImageFiles::add_compressed(const std::function<Result<std::s
   }
   SKEP_TRY(zstd.close());
   return keep(std::move(file));
+}
+
+Result<std::string> ImageFiles::add_file(const std::string& name,
+                                         const std::function<Result<std::string>()>& next) {
+  // Only Docker before 25 doesn't name a layer after its digest.
+  std::string tar = "sha256:" + std::filesystem::path(name).stem().string();
+  Descriptor copy;
+  if (!known_.empty() && name.ends_with("/layer.tar")) {
+    SKEP_TRY_ASSIGN(copy, unnamed_file());
+    os::Sha256 hash;
+    for (std::string piece = "-"; !piece.empty();) {
+      SKEP_TRY_ASSIGN(piece, next());
+      hash.add(piece);
+      SKEP_TRY(os::write_all(copy.get(), piece, "a temporary file in TMPDIR or /var/tmp"));
+    }
+    tar = "sha256:" + hash.hex();
+  }
+  if (const auto layer = known_.find(tar); layer != known_.end()) {
+    const auto& [digest, type, bytes] = layer->second;
+    blobs_.emplace(digest, Blob{Descriptor(), bytes, type});
+    return digest;
+  }
+  if (!copy) return add_compressed(next);
+  if (::lseek(copy.get(), 0, SEEK_SET) != 0) return fail_errno("can't read a temporary file");
+  return add_compressed([&] {
+    return or_error(ErrorKind::internal,
+                    os::read_up_to(copy.get(), kBlobPieceBytes, "a temporary file"));
+  });
 }
 
 Result<std::string> ImageFiles::keep(Descriptor file) {
@@ -130,7 +172,7 @@ Result<std::map<std::string, std::string>> ImageFiles::add_files(int input) {
     if (const char* const target = archive_entry_symlink(entry)) {
       links[path.string()] = (path.parent_path() / target).lexically_normal().string();
     } else if (archive_entry_filetype(entry) == AE_IFREG) {
-      SKEP_TRY_ASSIGN(digests[path.string()], add_compressed(next_piece));
+      SKEP_TRY_ASSIGN(digests[path.string()], add_file(path.string(), next_piece));
     }
   }
   if (status != ARCHIVE_EOF) return truncated();
@@ -167,18 +209,29 @@ Result<PlatformImage> ImageFiles::add_image(const std::string& config,
   const std::string oci = "application/vnd.oci.image.";
   const auto use_blob = [&](const std::string& digest, const std::string& type) {
     image.blobs.push_back(digest);
-    return Json{{"digest", digest}, {"mediaType", oci + type}, {"size", blobs_.at(digest).bytes}};
+    return Json{{"digest", digest}, {"mediaType", type}, {"size", blobs_.at(digest).bytes}};
   };
   Json manifest;
-  manifest["config"] = use_blob(config, "config.v1+json");
+  manifest["config"] = use_blob(config, oci + "config.v1+json");
   manifest["layers"] = Json::array();
   for (const std::string& layer : layers) {
-    SKEP_TRY_ASSIGN(const std::string magic, start_of(layer, 4));
-    manifest["layers"].push_back(use_blob(layer, "layer.v1.tar" + compression_suffix(magic)));
+    std::string type = blobs_.contains(layer) ? blobs_.at(layer).type : "";
+    if (type.empty()) {
+      SKEP_TRY_ASSIGN(const std::string magic, start_of(layer, 4));
+      type = oci + "layer.v1.tar" + compression_suffix(magic);
+    }
+    manifest["layers"].push_back(use_blob(layer, type));
   }
   manifest["mediaType"] = oci + "manifest.v1+json";
   manifest["schemaVersion"] = 2;
-  SKEP_TRY_ASSIGN(image.manifest, add_document(manifest));
+  // An earlier manifest that says the same in other words is kept, and with it the image's digest.
+  std::string own = compact(manifest);
+  const nlohmann::json meaning = parse_json(own);
+  for (const std::string& earlier : manifests_) {
+    if (parse_json(earlier) == meaning) own = earlier;
+  }
+  SKEP_TRY_ASSIGN(image.manifest,
+                  add_blob([&]() -> Result<std::string> { return std::exchange(own, ""); }));
   image.blobs.push_back(image.manifest);
   return image;
 }
@@ -199,6 +252,7 @@ Result<PushedImage> ImageFiles::push(const Daemon& daemon, const std::string& st
   const auto send = [&](const std::set<std::string>& digests) -> Result<Json> {
     for (const std::string& digest : digests) {
       const Blob& blob = blobs_.at(digest);
+      if (!blob.file) continue;
       if (::lseek(blob.file.get(), 0, SEEK_SET) != 0) return fail_errno("can't read " + digest);
       SKEP_TRY(daemon.upload_file(kStoredBlobsPath + ("/" + digest), blob.file.get()));
       sent_bytes += blob.bytes;
@@ -208,14 +262,16 @@ Result<PushedImage> ImageFiles::push(const Daemon& daemon, const std::string& st
   SKEP_TRY_ASSIGN(const Json stored, daemon.get(kStoredBlobsPath));
   std::set<std::string> missing = all;
   for (const Json& digest : stored) missing.erase(text_at(digest, ""));
+  for (const std::string& digest : sent_) missing.erase(digest);
   Result<Json> pushed = send(missing);
   // A blob that the manager has listed may be damaged, or may have been removed since.
   if (!pushed && pushed.error().kind == ErrorKind::not_found) pushed = send(all);
   if (!pushed) return fail(pushed.error().within("can't store the image " + name));
   for (const std::string& digest : all) total_bytes += blobs_.at(digest).bytes;
-  return PushedImage{text_at(*pushed, "/Digest"), "store image " + name + ": sent " +
-                                                      format_decimal_bytes(sent_bytes) + " of " +
-                                                      format_decimal_bytes(total_bytes)};
+  return PushedImage{text_at(*pushed, "/Digest"),
+                     "store image " + name + ": sent " + format_decimal_bytes(sent_bytes) + " of " +
+                         format_decimal_bytes(total_bytes),
+                     text_at(*pushed, "/Warning")};
 }
 
 }  // namespace skep::cli

@@ -9,8 +9,10 @@
 #pragma once
 
 #include <map>
+#include <set>
 
 #include "cli/client/daemon.hpp"
+#include "cli/commands/earlier_image.hpp"
 #include "cli/output/new_file.hpp"
 #include "sdk/os/descriptor.hpp"
 
@@ -45,13 +47,22 @@ struct PlatformImage {
 struct PushedImage {
   std::string digest;
   std::string line;  // says how many bytes were sent
+  std::string warning;
 };
 
 class ImageFiles {
  public:
+  // The layers of `earlier` won't be compressed or sent again. If the managers lose one meanwhile, push() fails with not_found.
+  void rely_on(const EarlierImage& earlier);
+  // Says that the managers have just got this blob by other means.
+  void skip(const std::string& digest) { sent_.insert(digest); }
+  // Takes `file` as a blob, and returns its digest.
+  Result<std::string> keep(Descriptor file);
   // Reads an archive with one image from the descriptor `input`, up to its end. Errors: invalid;
   // internal if the disk is full.
   Result<PlatformImage> read_archive(int input);
+  // How many images the archives had, counting each platform. read_archive() returns only one.
+  size_t count_images() const;
   // Stores the pieces that `next` returns, up to an empty one. Returns their digest.
   Result<std::string> add_blob(const std::function<Result<std::string>()>& next);
   // Stores a JSON document as a blob, and returns its digest.
@@ -69,20 +80,25 @@ class ImageFiles {
 
  private:
   struct Blob {
-    Descriptor file;
+    Descriptor file;  // none for a known layer
     uint64_t bytes = 0;
+    std::string type{};  // the media type of a known layer
   };
 
   // Like add_blob(), but compresses the pieces if they are a plain tar, as a layer of `docker save` is.
   Result<std::string> add_compressed(const std::function<Result<std::string>()>& next);
-  // Takes `file` as a blob, and returns its digest.
-  Result<std::string> keep(Descriptor file);
+  // Like add_compressed(), for the archive's file `name`, but first looks whether it is a known layer.
+  Result<std::string> add_file(const std::string& name,
+                               const std::function<Result<std::string>()>& next);
   // Stores the archive's files, and returns their digests by path.
   Result<std::map<std::string, std::string>> add_files(int input);
   // The first `bytes` of a blob, or all of it if it is shorter.
   Result<std::string> start_of(const std::string& digest, size_t bytes) const;
 
-  std::map<std::string, Blob> blobs_;  // by digest
+  std::map<std::string, Blob> blobs_;         // by digest
+  std::map<std::string, StoredLayer> known_;  // as in EarlierImage::layers
+  std::vector<std::string> manifests_;        // as in EarlierImage
+  std::set<std::string> sent_;
 };
 
 }  // namespace skep::cli

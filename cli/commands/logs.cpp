@@ -1,80 +1,24 @@
 // `skep logs` and `skep service logs`: print containers' output, keeping stdout and stderr apart.
 //
 // A log is raw bytes if the container has a terminal, and multiplexed frames otherwise, so we
-// inspect the container first. A service's log lines carry ids, which we resolve to names.
+// inspect the container first. The manager puts each task's name before its lines.
 // SPDX-License-Identifier: Apache-2.0
-#include <algorithm>
-#include <atomic>
+#include <fmt/core.h>
+
 #include <cstdio>
-#include <map>
 #include <nlohmann/json.hpp>
 #include <optional>
 #include <string>
 #include <string_view>
-#include <thread>
 
 #include "cli/client/framed_stream.hpp"
 #include "cli/clock.hpp"
 #include "cli/commands/commands.hpp"
-#include "cli/commands/task_rows.hpp"
 #include "cli/output/terminal.hpp"
 #include "cli/values.hpp"
-#include "core/base/printable.hpp"
 
 namespace skep::cli {
 namespace {
-
-// --- the lines of a service's log
-//
-// Takes apart a line of a service's log, as the daemon sends it with `details`:
-//
-//   [TIME ]team=a,com.docker.swarm.node.id=N,....service.id=S,....task.id=T TEXT
-
-struct ServiceLogLine {
-  std::string time;     // includes the following space; empty without --timestamps
-  std::string details;  // KEY=VALUE pairs as sent, without the node, service and task ids
-  std::string node;
-  std::string service;
-  std::string task;
-  std::string slot;  // only of a task that has left the history
-  std::string text;
-};
-
-// Returns nullopt for a line without a task id, such as an error from the daemon in a raw TTY log.
-std::optional<ServiceLogLine> parse_service_log_line(std::string_view line) {
-  const auto take = [](std::string_view& from, char separator) {
-    const std::string_view word = from.substr(0, from.find(separator));
-    from.remove_prefix(std::min(word.size() + 1, from.size()));
-    return word;
-  };
-  ServiceLogLine parsed;
-  std::string_view details = take(line, ' ');
-  if (details.find('=') == std::string_view::npos) {  // unlike the details, a time has no "="
-    parsed.time = std::string(details) + " ";
-    details = take(line, ' ');
-  }
-  while (!details.empty()) {
-    const std::string_view pair = take(details, ',');
-    std::string_view value = pair;
-    const std::string_view name = take(value, '=');
-    if (name == "com.docker.swarm.node.id") {
-      parsed.node = value;
-    } else if (name == "com.docker.swarm.service.id") {
-      parsed.service = value;
-    } else if (name == "com.docker.swarm.task.id") {
-      parsed.task = value;
-    } else if (name == "skep.slot") {
-      parsed.slot = value;
-    } else {
-      parsed.details.append(parsed.details.empty() ? "" : ",").append(pair);
-    }
-  }
-  if (parsed.task.empty()) return std::nullopt;
-  parsed.text = line;
-  return parsed;
-}
-
-// --- the commands
 
 struct LogOptions {
   bool follow = false;
@@ -120,22 +64,28 @@ struct LogOptions {
   }
 };
 
-void write_log(OutputStream stream, std::string_view bytes) {
-  print_raw(bytes, stream == OutputStream::standard_error ? stderr : stdout);
-}
-
-Status copy_logs(const Daemon& daemon, const std::string& path, bool framed,
-                 const FramedStream::Sink& sink) {
+// Writes as much at once as has arrived for one stream.
+Status copy_logs(const Daemon& daemon, const std::string& path, bool framed) {
+  std::string unwritten;
+  OutputStream current = OutputStream::standard_output;
+  bool is_read = true;
+  const auto write = [&] {
+    is_read &= print_raw(unwritten, current == OutputStream::standard_error ? stderr : stdout);
+    unwritten.clear();
+  };
+  const FramedStream::Sink collect = [&](OutputStream stream, std::string_view bytes) {
+    if (stream != current) write();
+    current = stream;
+    unwritten += bytes;
+  };
   FramedStream frames;
   Status broken;
   SKEP_TRY(daemon.stream(path, [&](std::string_view chunk) {
-    if (!framed) {
-      sink(OutputStream::standard_output, chunk);
-      return true;
-    }
-    broken = frames.feed(chunk, sink);
-    return broken.has_value();
+    framed ? void(broken = frames.feed(chunk, collect)) : collect(current, chunk);
+    write();
+    return broken && is_read;
   }));
+  if (!is_read) return fail(ErrorKind::internal, "can't write the output");
   SKEP_TRY(broken);
   if (!frames.at_boundary()) {
     return fail(ErrorKind::unavailable,
@@ -149,86 +99,26 @@ Result<int> container_logs(const LogOptions& options, const std::string& name,
   SKEP_TRY_ASSIGN(const std::string query, options.query());
   const std::string path = "/containers/" + url_escape(name);
   SKEP_TRY_ASSIGN(const Json container, daemon.get(path + "/json?service=1"));
-  SKEP_TRY(
-      copy_logs(daemon, path + "/logs" + query, !flag_at(container, "/Config/Tty"), write_log));
+  SKEP_TRY(copy_logs(daemon, path + "/logs" + query, !flag_at(container, "/Config/Tty")));
   return 0;
 }
 
-// Prints a service's log lines as "web.1.TASK@NODE    | text". Relies on the daemon to end every
-// line with a newline, and never to interleave lines.
-class ServiceLogPrinter {
- public:
-  ServiceLogPrinter(const Daemon& daemon, const LogOptions& options)
-      : daemon_(daemon), options_(options), names_(daemon, !options.no_resolve) {}
-
-  void feed(OutputStream stream, std::string_view bytes) {
-    for (size_t end; (end = bytes.find('\n')) != std::string_view::npos;) {
-      begun_ += bytes.substr(0, end + 1);
-      bytes.remove_prefix(end + 1);
-      write_log(stream, shown(begun_));
-      begun_.clear();
-    }
-    begun_ += bytes;
-    constexpr size_t kBegunBytesMax = 16 << 20;  // only a faulty node sends such a line
-    if (begun_.size() > kBegunBytesMax) feed(stream, "\n");
-  }
-
- private:
-  std::string shown(const std::string& text) {
-    const std::optional<ServiceLogLine> line = parse_service_log_line(text);
-    if (!line) return text;
-    std::string& origin = origins_[line->task];
-    if (origin.empty()) {
-      origin = names_.service(line->service);
-      // As in Docker, all tasks of a global service show slot 0. The node name, which is appended
-      // below, tells them apart.
-      if (!line->slot.empty()) {
-        origin += "." + model::printable(line->slot);
-      } else if (const Result<Json> task = daemon_.get("/tasks/" + url_escape(line->task))) {
-        origin += "." + std::to_string(integer_at(*task, "/Slot"));
-      }
-      if (!options_.no_task_ids)
-        origin += "." + (options_.no_trunc ? line->task : short_id(line->task));
-      origin += "@" + names_.node(line->node);
-    }
-    return line->time + origin + "    | " + (options_.details ? line->details + " " : "") +
-           line->text;
-  }
-
-  const Daemon& daemon_;
-  const LogOptions& options_;
-  TaskNames names_;
-  std::map<std::string, std::string> origins_;  // by task
-  std::string begun_;
-};
-
-Result<int> service_logs(const LogOptions& options, const std::string& name, const Daemon& daemon) {
-  SKEP_TRY_ASSIGN(const std::string query, options.query());
-  std::string path = "/services/" + url_escape(name);
-  Result<Json> subject = daemon.get(path);
-  if (!subject && subject.error().kind == ErrorKind::not_found) {
-    path = "/tasks/" + url_escape(name);
-    subject = daemon.get(path);
-  }
-  if (!subject) {
-    if (subject.error().kind != ErrorKind::not_found) return fail(subject.error());
-    return fail(ErrorKind::not_found,
-                "no such task or service: " + name + "; see `skep service ls`");
-  }
-  const bool tty = flag_at(*subject, "/Spec/TaskTemplate/ContainerSpec/TTY") ||
-                   flag_at(*subject, "/Spec/ContainerSpec/TTY");
-  path += "/logs" + query;
+// Prints the lines of services or tasks by their time, as "web.1.TASK@NODE    | text".
+Result<int> service_logs(const LogOptions& options, const Strings& names, const Daemon& daemon) {
+  constexpr int kShortDigits = 12, kAllDigits = 64;
+  SKEP_TRY_ASSIGN(std::string query, options.query());
+  for (const std::string& name : names) query += "&of=" + url_escape(name);
   // A plain --tail leaves out former tasks, because it would print the last lines of each of them.
   if (options.tail.value_or("all") == "all" || options.since || options.until || options.grep)
-    path += "&former=1";
-  if (options.raw) {
-    SKEP_TRY(copy_logs(daemon, path, !tty, write_log));
-    return 0;
-  }
-  ServiceLogPrinter printer(daemon, options);
-  SKEP_TRY(
-      copy_logs(daemon, path + "&details=1", !tty,
-                [&](OutputStream stream, std::string_view bytes) { printer.feed(stream, bytes); }));
+    query += "&former=1";
+  query += fmt::format("&origin={}&id-digits={}",
+                       options.raw          ? "none"
+                       : options.no_resolve ? "ids"
+                                            : "names",
+                       options.no_task_ids ? 0
+                       : options.no_trunc  ? kAllDigits
+                                           : kShortDigits);
+  SKEP_TRY(copy_logs(daemon, "/skep/v1/task-logs" + query, /*framed=*/true));
   return 0;
 }
 
@@ -256,22 +146,7 @@ Action declare_service_logs(const Command& command, const Daemon& daemon) {
   command.flag("--no-resolve", options.no_resolve, "Show ids instead of names");
   command.flag("--no-task-ids", options.no_task_ids, "Leave out the tasks' ids");
   command.flag("--no-trunc", options.no_trunc, "Don't shorten the tasks' ids");
-  return [&](const Strings& names) -> Result<int> {
-    if (names.size() == 1) return service_logs(options, names[0], daemon);
-    std::atomic<int> code = 0;
-    std::vector<std::jthread> readers;
-    for (const std::string& name : names) {
-      readers.emplace_back([&] {
-        const Result<int> shown = service_logs(options, name, daemon);
-        if (shown) return;
-        std::fprintf(stderr, "%s: %s\n", name.c_str(), shown.error().message.c_str());
-        code = 1;
-      });
-      if (!options.follow) readers.clear();  // waits, so the services are printed in order
-    }
-    readers.clear();
-    return code.load();
-  };
+  return [&](const Strings& names) { return service_logs(options, names, daemon); };
 }
 
 }  // namespace skep::cli

@@ -1,5 +1,6 @@
 // Pushes and lists the images that the managers store. A push streams the image's archive from a
-// file or a Docker daemon to the manager; the CLI keeps no copy.
+// file or a Docker daemon to the manager. If the managers have an earlier version, the CLI reads the archive
+// itself, and sends only the layers that they lack.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/stored_images.hpp"
 
@@ -15,11 +16,13 @@
 #include <thread>
 
 #include "cli/clock.hpp"
+#include "cli/commands/image_files.hpp"
 #include "cli/values.hpp"
 #include "core/base/text.hpp"
 #include "core/base/time_text.hpp"
 #include "core/rules/image_reference.hpp"
 #include "lib/os_error.hpp"
+#include "sdk/os/process.hpp"
 #include "sdk/os/sockets.hpp"
 
 namespace skep::cli {
@@ -31,8 +34,11 @@ struct ImagePushOptions {
   bool append = false;
 };
 
-Result<Json> push_from_engine(const Daemon& daemon, const std::string& path,
-                              const std::string& address, const std::string& name) {
+using ArchiveUser = std::function<Result<Json>(int archive)>;
+
+// Gives `use` the archive of the image that the Docker daemon at `address` has.
+Result<Json> from_engine(const Daemon& daemon, const std::string& address, const std::string& name,
+                         const ArchiveUser& use) {
   SKEP_TRY_ASSIGN(const Daemon engine, Daemon::docker_at(address));
   // Connect to the manager before connecting to the remote Docker engine. Both may use ssh, and
   // their login prompts must not appear at the same time.
@@ -45,11 +51,43 @@ Result<Json> push_from_engine(const Daemon& daemon, const std::string& path,
       return writer.send(chunk).has_value();  // false once the upload has ended
     });
   });
-  Result<Json> pushed = daemon.upload_file(path, ends.ours.get());
+  Result<Json> pushed = use(ends.ours.get());
   ends.ours.reset();
   saving.join();
   if (!saved) return fail(saved.error().within("reading the image from " + address));
   return pushed;
+}
+
+// Returns null if it can't be done in this way, as for an archive with several images.
+Result<Json> send_new_layers(const Daemon& daemon, const std::string& name,
+                             const EarlierImage& earlier, int archive) {
+  ImageFiles files;
+  files.rely_on(earlier);
+  const Result<PlatformImage> image = files.read_archive(archive);
+  if (!image || files.count_images() != 1) return Json();
+  const Result<PushedImage> pushed = files.push(daemon, "", name, {*image});
+  if (!pushed)
+    return pushed.error().kind == ErrorKind::not_found ? Result<Json>() : fail(pushed.error());
+  return Json{{"Name", name}, {"Digest", pushed->digest}, {"Warning", pushed->warning}};
+}
+
+// `open` passes the archive to its argument, and may be called twice.
+Result<Json> upload_archive(const Daemon& daemon, const std::string& name,
+                            const ArchiveUser& upload,
+                            const std::function<Result<Json>(const ArchiveUser&)>& open) {
+  SKEP_TRY_ASSIGN(const Json stored, daemon.get(kStoredImagesPath));
+  for (const Json& image : stored) {
+    if (text_at(image, "/Name") != name || flag_at(image, "/Replaced") ||
+        !text_at(image, "/Stack").empty())
+      continue;
+    const EarlierImage earlier = EarlierImage::read(daemon, "", image);
+    if (earlier.layers.empty() || earlier.manifests.size() != 1) break;
+    os::raise_limit(RLIMIT_NOFILE);  // each layer is an open file
+    Result<Json> pushed =
+        open([&](int archive) { return send_new_layers(daemon, name, earlier, archive); });
+    if (!pushed || !pushed->is_null()) return pushed;
+  }
+  return open(upload);
 }
 
 // Stores the image `name` on the managers. `name` must have a tag: asked to export a name without
@@ -58,20 +96,26 @@ Result<Json> upload_image(const Daemon& daemon, const ImagePushOptions& options,
                           const std::string& name) {
   const std::string path = std::string(kStoredImagesPath) + "/" + url_escape(name) +
                            (options.append ? "?append=1" : "?append=0");
-  const std::string with_archive = path + "&load=1";
-  if (options.input == "-") return daemon.upload_file(with_archive, STDIN_FILENO);
+  const ArchiveUser upload = [&](int archive) {
+    return daemon.upload_file(path + "&load=1", archive);
+  };
+  if (options.input == "-") return upload(STDIN_FILENO);
   if (options.input) {
     const Descriptor file(::open(options.input->c_str(), O_RDONLY | O_CLOEXEC));
     // Reading zero bytes fails if the path is a directory, which open() alone doesn't detect.
     char none = 0;
-    if (file && ::read(file.get(), &none, 0) == 0) {
-      return daemon.upload_file(with_archive, file.get());
-    }
-    return fail(ErrorKind::invalid, "can't read " + *options.input + ": " + std::strerror(errno));
+    if (!file || ::read(file.get(), &none, 0) != 0)
+      return fail(ErrorKind::invalid, "can't read " + *options.input + ": " + std::strerror(errno));
+    const auto rewind = [&] { return ::lseek(file.get(), 0, SEEK_SET) == 0; };
+    if (options.append || !rewind()) return upload(file.get());
+    return upload_archive(daemon, name, upload, [&](const ArchiveUser& use) {
+      return rewind() ? use(file.get()) : fail_errno("can't read " + *options.input);
+    });
   }
   const std::string from = options.from.value_or(local_docker().value_or("manager"));
   if (from == "manager") return daemon.post_without_timeout(path);
-  return push_from_engine(daemon, with_archive, from, name);
+  const auto open = [&](const ArchiveUser& use) { return from_engine(daemon, from, name, use); };
+  return options.append ? open(upload) : upload_archive(daemon, name, upload, open);
 }
 
 // Calls upload_image(), and prints the warning in the manager's response, if there is one.

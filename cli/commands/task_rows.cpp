@@ -136,8 +136,9 @@ Result<std::string> last_output(const Daemon& daemon, const Json& task,
                                 const RequestOptions& options) {
   const std::string path =
       "/tasks/" + text_at(task, "/ID") + "/logs?stdout=1&stderr=1&tail=5&hide-secrets=1";
+  const Result<model::Redactor> around = passwords_around(daemon, task, options);
   SKEP_TRY_ASSIGN(const Response response, daemon.call(Method::get, path, {}, options));
-  SKEP_TRY_ASSIGN(const model::Redactor passwords, passwords_around(daemon, task, options));
+  SKEP_TRY_ASSIGN(const model::Redactor passwords, around);
   if (flag_at(task, "/Spec/ContainerSpec/TTY")) return passwords(response.body);
   std::string text;
   SKEP_TRY(FramedStream().feed(response.body,
@@ -157,14 +158,26 @@ std::string TaskNames::name(const std::string& kind, const std::string& id, std:
 }
 
 Status TaskNames::expect(const Json& tasks) {
-  constexpr size_t kSingleLookupsMax = 200;
-  std::set<std::string> ids;
-  for (const Json& one : tasks) ids.insert(text_at(one, "/NodeID"));
-  if (!resolve_ || ids.size() <= kSingleLookupsMax) return {};
-  SKEP_TRY_ASSIGN(const Json nodes, daemon_.get("/nodes"));
-  for (const Json& one : nodes) {
-    const std::string hostname = text_at(one, "/Description/Hostname");
-    if (!hostname.empty()) known_["/nodes/" + text_at(one, "/ID")] = hostname;
+  constexpr size_t kSingleLookupsMax = 200;  // of one kind; a list of all is then quicker
+  std::vector<std::string> paths;
+  for (const auto& [kind, field] : {std::pair("/nodes", "/NodeID"), {"/services", "/ServiceID"}}) {
+    std::set<std::string> own;
+    for (const Json& one : tasks) {
+      if (const std::string id = text_at(one, field);
+          resolve_ && !id.empty() && known_.emplace(kind + ("/" + id), id).second)
+        own.insert(kind + ("/" + url_escape(id)));
+    }
+    if (own.size() > kSingleLookupsMax) own = {kind};
+    paths.insert(paths.end(), own.begin(), own.end());
+  }
+  for (const Result<Json>& answer : daemon_.exchange_all(Method::get, paths)) {
+    if (!answer && answer.error().kind == ErrorKind::not_found) continue;
+    SKEP_TRY(answer);
+    for (const Json& one : answer->is_array() ? *answer : Json::array({*answer})) {
+      const bool is_node = one.contains("Description");
+      const std::string name = text_at(one, is_node ? "/Description/Hostname" : "/Spec/Name");
+      if (!name.empty()) known_[(is_node ? "/nodes/" : "/services/") + text_at(one, "/ID")] = name;
+    }
   }
   return {};
 }
@@ -251,13 +264,18 @@ std::string last_failures_text(const Daemon& daemon, const Json& tasks,
   };
   const auto firsts =
       latest_by_service(tasks, [](const Json& task) { return flag_at(task, "/FirstFailure"); });
+  const auto lasts = latest_by_service(tasks, has_failed);
+  const Daemon reader = daemon.remembering();
   std::string text;
-  for (const auto& [service, task] : latest_by_service(tasks, has_failed)) {
-    const auto first = firsts.find(service);
-    if (first != firsts.end() && first->second != task)
-      text += last_lines_text(daemon, *first->second, "first failed task", options);
-    text += last_lines_text(daemon, *task, "failed task", options);
-  }
+  reader.rehearse([&] {
+    text.clear();  // the last call has all answers
+    for (const auto& [service, task] : lasts) {
+      const auto first = firsts.find(service);
+      if (first != firsts.end() && first->second != task)
+        text += last_lines_text(reader, *first->second, "first failed task", options);
+      text += last_lines_text(reader, *task, "failed task", options);
+    }
+  });
   return text;
 }
 

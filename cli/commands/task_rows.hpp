@@ -22,8 +22,7 @@ class TaskNames {
   std::string service(const std::string& id) { return name("/services/", id, "/Spec/Name"); }
   std::string node(const std::string& id) { return name("/nodes/", id, "/Description/Hostname"); }
   std::string task(const Json& object);  // "web.1"
-  // Prepares for looking up the node names of `tasks`. If the tasks are on many nodes, fetches and
-  // caches all names in one request, which is quicker than a request for each node.
+  // Fetches the names for all of `tasks` in one round trip.
   Status expect(const Json& tasks);
 
  private:

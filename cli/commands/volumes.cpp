@@ -324,14 +324,20 @@ Result<std::vector<Json>> cluster_volume_rows(const Daemon& daemon, const std::s
 // Lists the volumes of all nodes. Adds a line to `failures` for each node that doesn't answer.
 Result<std::vector<Json>> all_volume_rows(const Daemon& daemon, const std::string& filters,
                                           std::string& failures) {
-  SKEP_TRY_ASSIGN(const Json known, daemon.get("/nodes"));
+  const Daemon manager = daemon.remembering();
+  manager.rehearse([&] {
+    std::ignore = std::tuple(manager.get("/nodes"), cluster_volume_rows(manager, filters),
+                             manager.get("/skep/v1/volume-nodes"));
+    for (const VolumeKeeper* keeper : volume_keepers()) std::ignore = keeper->remarks(manager);
+  });
+  SKEP_TRY_ASSIGN(const Json known, manager.get("/nodes"));
   std::vector<Json> nodes(known.begin(), known.end());
   std::erase_if(nodes, [](const Json& node) { return flag_at(node, "/Status/Left"); });
-  SKEP_TRY_ASSIGN(std::vector<Json> rows, cluster_volume_rows(daemon, filters));
-  SKEP_TRY_ASSIGN(const Json volume_nodes, daemon.get("/skep/v1/volume-nodes"));
+  SKEP_TRY_ASSIGN(std::vector<Json> rows, cluster_volume_rows(manager, filters));
+  SKEP_TRY_ASSIGN(const Json volume_nodes, manager.get("/skep/v1/volume-nodes"));
   VolumeKeeper::Remarks remarks;
   for (const VolumeKeeper* keeper : volume_keepers()) {
-    SKEP_TRY_ASSIGN(VolumeKeeper::Remarks more, keeper->remarks(daemon));
+    SKEP_TRY_ASSIGN(VolumeKeeper::Remarks more, keeper->remarks(manager));
     remarks.merge(more);
   }
   for (size_t next = 0; next < nodes.size();) {

@@ -20,13 +20,17 @@ void draw_bar_line(const std::string& line) {
 
 }  // namespace
 
+CopyBar::CopyBar(std::string name, uint64_t total)
+    : name_(std::move(name)), total_(total), due_at_(now() + std::chrono::milliseconds(500)) {}
+
 CopyBar::~CopyBar() {
-  draw_bar_line("");
+  if (is_shown_) draw_bar_line("");
 }
 
 void CopyBar::operator()(uint64_t bytes) {
-  if (now() - drawn_at_ < std::chrono::milliseconds(100)) return;
-  drawn_at_ = now();
+  if (now() < due_at_) return;
+  due_at_ = now() + std::chrono::milliseconds(100);
+  is_shown_ = true;
   std::string text = format_decimal_bytes(bytes);
   if (total_ > 0) {
     constexpr uint64_t kWidth = 30;

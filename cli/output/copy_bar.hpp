@@ -1,5 +1,5 @@
-// A progress bar for a volume's bytes on standard error, if that is a terminal. The next output
-// overwrites it.
+// A progress bar for a transfer on standard error, if that is a terminal. It appears after half a second, and the
+// next output overwrites it.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -13,7 +13,7 @@ namespace skep::cli {
 class CopyBar {
  public:
   // If `total` is 0, only the number of bytes is shown.
-  CopyBar(std::string name, uint64_t total) : name_(std::move(name)), total_(total) {}
+  CopyBar(std::string name, uint64_t total);
   ~CopyBar();
 
   void operator()(uint64_t bytes);
@@ -21,7 +21,8 @@ class CopyBar {
  private:
   std::string name_;
   uint64_t total_;
-  model::WallTime drawn_at_;
+  model::WallTime due_at_;
+  bool is_shown_ = false;
 };
 
 }  // namespace skep::cli

@@ -111,7 +111,7 @@ Status print_objects(const std::vector<Json>& objects, const std::optional<std::
 void print_warnings_of(const Json& answer) {
   for (const Json& warning : array_at(answer, "/Warnings")) {
     if (warning.is_string())
-      std::fprintf(stderr, "WARNING: %s\n", warning.get<std::string>().c_str());
+      std::fprintf(stderr, "WARNING: %s\n", model::printable(warning.get<std::string>()).c_str());
   }
 }
 

@@ -8,6 +8,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands/image_files.hpp"
+#include "cli/commands/stored_images.hpp"
 #include "cli/grammar/grammar.hpp"
 #include "cli/output/terminal.hpp"
 #include "core/rules/constraint.hpp"
@@ -247,13 +248,41 @@ struct PlatformBuilds {
   }
 };
 
+using BuildsByPlatform = std::map<std::string, std::vector<const compose::Build*>>;
+using Images = std::map<std::string, std::vector<PlatformImage>>;  // by name
+
+Result<Images> build_all(const BuildRequest& request, const Builder& builder,
+                         const BuildsByPlatform& by_platform, ImageFiles& files) {
+  Images images;
+  for (const auto& [platform, builds] : by_platform) {
+    PlatformBuilds round{request, builder, platform, files};
+    for (const compose::Build* build : builds) {
+      const Result<PlatformImage> image = round.image_of(*build);
+      if (!image)
+        return fail(image.error().within("can't build " + build->image + " for " + platform));
+      images[build->image].push_back(*image);
+    }
+  }
+  return images;
+}
+
+Status push_all(const Daemon& daemon, const std::string& stack, const Images& images,
+                const ImageFiles& files) {
+  for (const auto& [name, platforms] : images) {
+    SKEP_TRY_ASSIGN(const PushedImage pushed,
+                    files.push(daemon, stack, name, platforms, ImageFiles::Origin::build));
+    say(pushed.line);
+  }
+  return {};
+}
+
 }  // namespace
 
 Status build_images(const Daemon& daemon, const BuildRequest& request) {
   if (request.images.empty()) return {};
   SKEP_TRY_ASSIGN(const Json nodes, daemon.get("/nodes"));
   // All images of one platform are built before the next, since one may be the base of another.
-  std::map<std::string, std::vector<const compose::Build*>> by_platform;
+  BuildsByPlatform by_platform;
   for (const compose::Build& build : request.builds) {
     if (!request.images.contains(build.image)) continue;
     SKEP_TRY_ASSIGN(const auto platforms, platforms_to_build(build, request.services, nodes));
@@ -269,22 +298,25 @@ Status build_images(const Daemon& daemon, const BuildRequest& request) {
   SKEP_TRY_ASSIGN(const Builder builder, find_builder(daemon, request.builder));
   os::raise_limit(RLIMIT_NOFILE);  // each layer is an open file
   ImageFiles files;
-  std::map<std::string, std::vector<PlatformImage>> images;
-  for (const auto& [platform, builds] : by_platform) {
-    PlatformBuilds round{request, builder, platform, files};
-    for (const compose::Build* build : builds) {
-      const Result<PlatformImage> image = round.image_of(*build);
-      if (!image)
-        return fail(image.error().within("can't build " + build->image + " for " + platform));
-      images[build->image].push_back(*image);
-    }
+  SKEP_TRY_ASSIGN(const Json stored,
+                  daemon.get(kStoredImagesPath + ("?stack=" + url_escape(request.stack))));
+  bool has_earlier = false;
+  for (const Json& image : stored) {
+    const auto is_it = [&](const std::string& name) {
+      return model::full_image_name(name) == model::full_image_name(text_at(image, "/Name"));
+    };
+    if (flag_at(image, "/Replaced") || std::ranges::none_of(request.images, is_it)) continue;
+    files.rely_on(EarlierImage::read(daemon, request.stack, image));
+    has_earlier = true;
   }
-  for (const auto& [name, platforms] : images) {
-    SKEP_TRY_ASSIGN(const PushedImage pushed,
-                    files.push(daemon, request.stack, name, platforms, ImageFiles::Origin::build));
-    say(pushed.line);
-  }
-  return {};
+  SKEP_TRY_ASSIGN(const Images images, build_all(request, builder, by_platform, files));
+  const Status pushed = push_all(daemon, request.stack, images, files);
+  if (pushed || !has_earlier || pushed.error().kind != ErrorKind::not_found) return pushed;
+  // The managers have lost a layer. The builder still has all.
+  files = ImageFiles();
+  return build_all(request, builder, by_platform, files).and_then([&](const Images& again) {
+    return push_all(daemon, request.stack, again, files);
+  });
 }
 
 }  // namespace skep::cli

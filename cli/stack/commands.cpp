@@ -1,4 +1,4 @@
-// `skep stack` and its subcommands. In a folder with a compose.yaml, the stack's name is optional.
+// `skep stack` and those of its subcommands that change a stack. In a folder with a compose.yaml, the stack's name is optional.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/core.h>
 
@@ -18,14 +18,12 @@
 #include "cli/output/terminal.hpp"
 #include "cli/stack/builds.hpp"
 #include "cli/stack/folders.hpp"
+#include "cli/stack/listings.hpp"
 #include "cli/stack/project_files.hpp"
 #include "cli/stack/watch.hpp"
 #include "cli/values.hpp"
-#include "compose/export.hpp"
 #include "compose/translate.hpp"
-#include "compose/yaml.hpp"
 #include "core/base/printable.hpp"
-#include "core/base/time_text.hpp"
 #include "core/model/stack.hpp"
 #include "sdk/os/json.hpp"
 #include "sdk/os/process.hpp"
@@ -36,22 +34,6 @@ namespace {
 // The manager may have to pull an image, to read its VOLUME lines.
 constexpr std::chrono::minutes kDeployAnswerWait{15};
 
-// Returns the filter "label=...", which selects a stack's objects.
-std::string stack_filter(const std::string& stack) {
-  return std::string("label=") + model::kStackLabel + "=" + stack;
-}
-
-// The stack's "services", "tasks", "networks", "configs" or "secrets" that pass the filters.
-Result<Json> stack_objects(const Daemon& daemon, const std::string& stack, const std::string& kind,
-                           Strings filters = {}) {
-  if (stack.empty()) return fail(ErrorKind::invalid, "a stack's name can't be empty");
-  filters.push_back(stack_filter(stack));
-  SKEP_TRY_ASSIGN(const std::string value, filters_value(filters));
-  return daemon.get("/" + kind + "?filters=" + value + (kind == "services" ? "&status=true" : ""));
-}
-
-// --- deploy, rollback and rm
-//
 // A deploy loads and translates the Compose file, builds images, sends the request, and shows
 // what the leader makes of it.
 
@@ -92,12 +74,6 @@ void print_field(const Json& field) {
     if (std::count(before.begin(), before.end(), entry) == 0)
       say("    " + path + ": + " + shown(entry));
   }
-}
-
-std::string restore_advice(const std::string& stack, const std::string& backup) {
-  return fmt::format(
-      "for the data from before, run `skep backup restore --stack {} --backup {} --replace`", stack,
-      backup);
 }
 
 // Sends one command's requests for a stack, and watches their effect.
@@ -191,9 +167,11 @@ class StackClient {
   // Removes what the deploy has created.
   Status discard() {
     const Json& changes = answer_["Changes"];
+    Strings paths;
     for (auto change = changes.rbegin(); change != changes.rend(); ++change)
-      SKEP_TRY(daemon_.del("/" + text_at(*change, "/Kind") + "s/" +
-                           url_escape(text_at(*change, "/Name"))));
+      paths.push_back("/" + text_at(*change, "/Kind") + "s/" +
+                      url_escape(text_at(*change, "/Name")));
+    for (const Result<Json>& removed : daemon_.exchange_all(Method::del, paths)) SKEP_TRY(removed);
     SKEP_TRY(wait_until_gone());
     remove_unused_folders(daemon_, name_);
     return {};
@@ -204,20 +182,32 @@ class StackClient {
   Result<int> remove(Volumes volumes) {
     std::optional<int> code;
     bool has_volumes = false, keeps_services = false;
-    for (const std::string kind : {"service", "secret", "config", "network"}) {
-      SKEP_TRY_ASSIGN(const Json objects, stack_objects(daemon_, name_, kind + "s"));
-      for (const Json& object : objects) {
-        const std::string name = text_at(object, kind == "network" ? "/Name" : "/Spec/Name");
-        const Result<Json> removed = daemon_.del("/" + kind + "s/" + url_escape(name));
-        say(removed ? "remove " + kind + " " + name : removed.error().message,
-            removed ? stdout : stderr);
-        code = removed ? code.value_or(0) : 1;
-        keeps_services |= !removed && kind == "service";
+    const Strings kinds = {"service", "secret", "config", "network"};
+    Strings lists, paths;
+    for (const std::string& kind : kinds) {
+      SKEP_TRY_ASSIGN(lists.emplace_back(), objects_path(name_, kind + "s"));
+    }
+    std::vector<std::pair<std::string, std::string>> doomed;  // kind and name
+    auto kind = kinds.begin();
+    for (const Result<Json>& objects : daemon_.exchange_all(Method::get, lists)) {
+      SKEP_TRY(objects);
+      for (const Json& object : *objects) {
+        doomed.emplace_back(*kind, text_at(object, *kind == "network" ? "/Name" : "/Spec/Name"));
+        paths.push_back("/" + *kind + "s/" + url_escape(doomed.back().second));
         for (const Json& mount : array_at(object, "/Spec/TaskTemplate/ContainerSpec/Mounts"))
           has_volumes |=
               text_at(mount, "/Type") == "volume" && !text_at(mount, "/Source").empty() &&
               text_at(mount, std::string("/VolumeOptions/Labels/") + model::kStackLabel) == name_;
       }
+      ++kind;
+    }
+    auto one = doomed.begin();
+    for (const Result<Json>& removed : daemon_.exchange_all(Method::del, paths)) {
+      say(removed ? "remove " + one->first + " " + one->second : removed.error().message,
+          removed ? stdout : stderr);
+      code = removed ? code.value_or(0) : 1;
+      keeps_services |= !removed && one->first == "service";
+      ++one;
     }
     remove_unused_folders(daemon_, name_);
     if (!options_.detach && !keeps_services) SKEP_TRY(wait_until_gone());
@@ -336,8 +326,10 @@ class StackClient {
                         "is back, run `skep --node {1} volume rm {0}`",
                         text_at(one, "/Name"), text_at(host, "")),
             stderr);
-      is_any_kept |= !kept.empty() && !flag_at(one, "/Shared");
-      code = kept.empty() && leftovers.empty() ? code.value_or(0) : 1;
+      // The command never deletes a share's files, so that is no failure.
+      const bool has_failed = !kept.empty() && !flag_at(one, "/Shared");
+      is_any_kept |= has_failed;
+      code = has_failed || !leftovers.empty() ? 1 : code.value_or(0);
     }
     if (is_any_kept)
       say("Repeat this command when nothing uses these volumes, and their nodes are up.", stderr);
@@ -614,172 +606,15 @@ void add_stack_changes(const Command& group, const Daemon& daemon) {
   });
 }
 
-// --- the commands that only read
-
-struct FoundStack {
-  const Daemon& daemon;
-  const std::string& name;
-  const Json& services;  // at least one
-  Strings rest;          // the arguments after the stack's name
-};
-
-// Makes `command` run `action` on a stack. The first argument names the stack, or else the Compose
-// file in the working directory does.
-void run_on_stack(const Command& command, const Daemon& daemon,
-                  std::function<Result<int>(const FoundStack&)> action) {
-  command.run([&daemon, action](const Strings& arguments) -> Result<int> {
-    SKEP_TRY_ASSIGN(const std::string name, named_stack(arguments));
-    SKEP_TRY_ASSIGN(const Json services, stack_objects(daemon, name, "services"));
-    if (services.empty())
-      return fail(ErrorKind::not_found, "nothing found in stack: " + name +
-                                            "; the first argument is a stack of `skep stack ls`");
-    return action({daemon,
-                   name,
-                   services,
-                   {arguments.begin() + (arguments.empty() ? 0 : 1), arguments.end()}});
-  });
-}
-
-ListingOptions& declare_format(const Command& command) {
-  ListingOptions& listing = command.own<ListingOptions>();
-  command.text("--format", listing.format, "string", "Format output: 'json', or a Go template");
-  return listing;
-}
-
-Result<int> print_text(const Result<std::string>& text) {
-  if (!text) return fail(text.error());
-  if (std::fputs(text->c_str(), stdout) < 0 || std::fflush(stdout) != 0)
-    return fail(ErrorKind::internal, "can't write the output");
-  return 0;
-}
-
-void add_config(const Command& group) {
-  const Command command =
-      group.command("config", "Print a Compose file after merging and variables", "[STACK]");
-  ProjectOptions& options = command.own<ProjectOptions>();
-  auto& format = command.own<std::optional<std::string>>();
-  options.declare(command);
-  command.text("--format", format, "string", "yaml (default) or json");
-  command.run([&](const Strings& arguments) -> Result<int> {
-    if (format && format != "yaml" && format != "json")
-      return fail(ErrorKind::invalid, "--format must be yaml or json");
-    SKEP_TRY_ASSIGN(const compose::Project project, options.load(arguments));
-    for (const std::string& warning : project.warnings)
-      std::fprintf(stderr, "note: %s\n", warning.c_str());
-    const Json json =
-        compose::escape_variables(compose::to_json(project.tree, compose::Amounts::as_written));
-    return print_text(format == "json" ? indented(json) + "\n" : compose::to_yaml(json));
-  });
-}
-
-Result<int> list_stacks(const ListingOptions& listing, const Daemon& daemon) {
-  SKEP_TRY_ASSIGN(const Json services, daemon.get("/services"));
-  std::map<std::string, int> counts;
-  for (const Json& service : services)
-    ++counts[text_at(service, std::string("/Spec/Labels/") + model::kStackLabel)];
-  counts.erase("");
-  std::vector<Json> rows;
-  for (const auto& [name, count] : counts)
-    rows.push_back({{"Name", name}, {"Services", std::to_string(count)}});
-  SKEP_TRY(print_listing({{"NAME", "Name"}, {"SERVICES", "Services"}}, rows, listing));
-  return 0;
-}
-
-Result<int> list_revisions(const ListingOptions& listing, const FoundStack& stack) {
-  SKEP_TRY_ASSIGN(const Json history,
-                  stack.daemon.get("/skep/v1/stacks/" + url_escape(stack.name) + "/history"));
-  std::vector<Json> rows(history.begin(), history.end());
-  for (Json& row : rows) {
-    row["Revision"] = compact(row["Revision"]);
-    row["Created"] =
-        human_duration(now() - model::time_or_unset(text_at(row, "/CreatedAt"))) + " ago";
-    row["Changed"] = model::join(array_at(row, "/Changed").get<Strings>(), ", ");
-    const int64_t requests = integer_at(row, "/Requests");
-    row["Visitors"] =
-        requests == 0 ? "" : fmt::format("{}, {} failed", requests, integer_at(row, "/Failures"));
-  }
-  SKEP_TRY(print_listing({{"REVISION", "Revision"},
-                          {"CREATED", "Created"},
-                          {"USER", "User"},
-                          {"REASON", "Reason"},
-                          {"CHANGED", "Changed"},
-                          {"OUTCOME", "Outcome"},
-                          {"REQUESTS", "Visitors"},
-                          {"MESSAGE", "Message"}},
-                         rows, listing));
-  for (const Json& row : listing.format ? std::vector<Json>() : rows) {
-    std::string text = model::printable(text_at(row, "/Why"));
-    if (const std::string backup = text_at(row, "/Backup"); !backup.empty())
-      model::append_item(text, "; ", restore_advice(stack.name, backup));
-    if (!text.empty()) say("Revision " + text_at(row, "/Revision") + ": " + text, stderr);
-  }
-  return 0;
-}
-
-Result<int> export_found(const FoundStack& stack) {
-  Json objects;
-  SKEP_TRY_ASSIGN(const std::string filters, filters_value({stack_filter(stack.name)}));
-  SKEP_TRY_ASSIGN(objects["services"], stack.daemon.get("/services?whole=1&filters=" + filters));
-  SKEP_TRY_ASSIGN(objects["configs"], stack_objects(stack.daemon, stack.name, "configs"));
-  SKEP_TRY_ASSIGN(objects["networks"], stack.daemon.get("/networks"));
-  return print_text(compose::export_stack(stack.name, objects));
-}
-
 }  // namespace
 
 void add_stack_commands(Command root, const Daemon& daemon) {
   const Command group = root.group("stack", "Manage stacks, from Compose files");
-  const std::string_view one = "[STACK]";
   add_stack_changes(group, daemon);
   for (const CliFeature* feature : cli_features()) {
     if (feature->add_stack_commands) feature->add_stack_commands(group, daemon);
   }
-  add_config(group);
-  run_on_stack(group.command("export", "Print a running stack as a Compose file", one), daemon,
-               &export_found);
-
-  const Command ls = group.command("ls", "List stacks");
-  ls.alias("list").run([&daemon, &listing = declare_format(ls)](const Strings&) {
-    return list_stacks(listing, daemon);
-  });
-
-  const Command history = group.command("history", "List a stack's revisions", one);
-  run_on_stack(history, daemon, [&listing = declare_format(history)](const FoundStack& stack) {
-    return list_revisions(listing, stack);
-  });
-
-  const Command services = group.command("services", "List a stack's services", one);
-  ListingOptions& listing = declare_format(services);
-  Strings& filters = services.own<Strings>();
-  services.flag("-q,--quiet", listing.quiet, "Only display IDs");
-  services.filters(filters);
-  run_on_stack(services, daemon, [&](const FoundStack& stack) {
-    filters.push_back(stack_filter(stack.name));
-    return list_services({listing, filters}, daemon);
-  });
-
-  const Command ps = group.command("ps", "List a stack's tasks", one);
-  TaskListOptions& options = ps.own<TaskListOptions>();
-  options.declare(ps);
-  run_on_stack(ps, daemon, [&](const FoundStack& stack) -> Result<int> {
-    SKEP_TRY_ASSIGN(const Json tasks,
-                    stack_objects(stack.daemon, stack.name, "tasks", options.filters));
-    SKEP_TRY(print_tasks(stack.daemon, tasks, options));
-    if (!options.quiet && !options.format) print_last_failures(stack.daemon, tasks, options);
-    return 0;
-  });
-
-  const Command logs =
-      group.command("logs", "Fetch the logs of a stack's services", "[STACK [SERVICE...]]");
-  run_on_stack(logs, daemon, [print = declare_service_logs(logs, daemon)](const FoundStack& stack) {
-    std::set<std::string> names;
-    for (const std::string& name : stack.rest)
-      names.insert(name.starts_with(stack.name + "_") ? name : stack.name + "_" + name);
-    for (const Json& service : stack.services) {
-      if (stack.rest.empty()) names.insert(text_at(service, "/Spec/Name"));
-    }
-    return print({names.begin(), names.end()});
-  });
+  add_stack_listings(group, daemon);
 }
 
 }  // namespace skep::cli

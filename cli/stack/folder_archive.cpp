@@ -11,6 +11,7 @@
 #include <filesystem>
 
 #include "cli/commands/image_files.hpp"
+#include "core/base/text.hpp"
 #include "lib/os_error.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/sha256.hpp"
@@ -23,6 +24,7 @@ constexpr off_t kUploadBytesMax = 1 << 30;
 constexpr size_t kUploadFilesMax = 100'000;
 constexpr off_t kUploadPieceBytes = 512 << 10;  // more than kKeysBytesMax; see FileHash::add()
 constexpr size_t kVersionDigits = 24;
+constexpr uint64_t kFilesPerPiece = 64;      // on average; fewer would compress less well
 constexpr size_t kKeysBytesMax = 480 << 10;  // fits a secret
 
 struct ListedFile {
@@ -102,12 +104,17 @@ class LayerWriter {
   LayerWriter(uint32_t own_uid, std::string salt) : own_uid_(own_uid), salt_(std::move(salt)) {}
 
   Status open(int file) {
-    SKEP_TRY(zstd_.open(file));
+    SKEP_TRY(zstd_.open(file_ = file));
     archive_write_set_format_gnutar(tar_.get());
+    archive_write_set_bytes_per_block(tar_.get(), 0);  // so a piece ends where it is cut
     return written(archive_write_open(tar_.get(), this, nullptr, &compress, nullptr));
   }
 
+  // Whether a piece begins at a file depends on that file alone. So an edit changes no piece but its own.
   Status begin_file(const std::string& name, ListedFile file) {
+    if (name != ".") SKEP_TRY(written(archive_write_finish_entry(tar_.get())));
+    if (model::fnv1a(name) % kFilesPerPiece == 0 || file.about.st_size >= kUploadPieceBytes)
+      SKEP_TRY(cut());
     if (file.about.st_uid == own_uid_) file.about.st_uid = file.about.st_gid = 0;
     archive_entry* const header = archive_entry_clear(header_.get());
     archive_entry_copy_stat(header, &file.about);
@@ -118,17 +125,29 @@ class LayerWriter {
   }
 
   Status write(std::string_view bytes) {
-    return written(archive_write_data(tar_.get(), bytes.data(), bytes.size()));
+    SKEP_TRY(written(archive_write_data(tar_.get(), bytes.data(), bytes.size())));
+    return std::ssize(bytes) == kUploadPieceBytes ? cut() : Status();
   }
+
+  const std::vector<off_t>& ends() const { return ends_; }
 
   // Returns the digest of the uncompressed tar.
   Result<std::string> finish() {
     SKEP_TRY(written(archive_write_close(tar_.get())));
-    SKEP_TRY(zstd_.close());
+    SKEP_TRY(end_piece());
     return "sha256:" + hash_.hex();
   }
 
  private:
+  Status end_piece() {
+    SKEP_TRY(zstd_.close());
+    ends_.push_back(::lseek(file_, 0, SEEK_CUR));
+    return {};
+  }
+  Status cut() {
+    return end_piece().and_then([&] { return zstd_.open(file_); });
+  }
+
   static la_ssize_t compress(archive*, void* context, const void* bytes, size_t count) {
     LayerWriter& self = *static_cast<LayerWriter*>(context);
     const std::string_view piece(static_cast<const char*>(bytes), count);
@@ -146,6 +165,8 @@ class LayerWriter {
   using Archive = std::unique_ptr<archive, decltype(&archive_write_free)>;
   const uint32_t own_uid_;
   const std::string salt_;
+  int file_ = -1;
+  std::vector<off_t> ends_;
   os::Sha256 hash_;
   ZstdWriter zstd_;
   Status compressed_;                                      // the outcome of its last write
@@ -248,6 +269,7 @@ Result<FolderArchive> pack_folder(const compose::Upload& upload, uint32_t own_ui
   SKEP_TRY_ASSIGN(const FolderContents contents, read_upload(upload, own_uid, &layer, keys));
   packed.version = contents.version;
   SKEP_TRY_ASSIGN(packed.diff_id, layer.finish());
+  packed.ends = layer.ends();
   return Result<FolderArchive>(std::move(packed));
 }
 

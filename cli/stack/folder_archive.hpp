@@ -29,9 +29,10 @@ struct FolderContents {
 Result<FolderContents> read_folder(const compose::Upload& upload, uint32_t own_uid);
 
 struct FolderArchive {
-  Descriptor file;      // temporary
-  std::string version;  // as in FolderContents
-  std::string diff_id;  // the digest of the uncompressed tar
+  Descriptor file;            // temporary
+  std::string version;        // as in FolderContents
+  std::string diff_id;        // the digest of the uncompressed tar
+  std::vector<off_t> ends{};  // of its pieces (cli/commands/earlier_image.hpp)
 };
 
 // Packs the files. `salt` changes the archive's digests, but no file. Errors: those of read_folder(); internal if the disk is full.

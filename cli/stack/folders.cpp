@@ -272,14 +272,50 @@ Status find_former_volumes(const Daemon& daemon, compose::Project& project) {
     }
   }
   if (added.empty()) return {};
-  SKEP_TRY_ASSIGN(const Json records, daemon.get("/skep/v1/volume-records"));
+  const std::vector<Result<Json>> answers =
+      daemon.exchange_all(Method::get, {"/skep/v1/volume-records", "/services"});
+  SKEP_TRY_ASSIGN(const Json records, answers[0]);
   for (const Json& record : records) project.volumes.insert(text_at(record, "/Name"));
-  SKEP_TRY_ASSIGN(const Json all_services, daemon.get("/services"));
+  SKEP_TRY_ASSIGN(const Json all_services, answers[1]);
   for (const compose::Node* mount : added) {
     if (!project.volumes.contains(compose::name_for_path(project, (*mount)["source"].text)))
       SKEP_TRY(check_not_shared(project, *mount, all_services));
   }
   return {};
+}
+
+// Makes the requests with which send_folders() looks at the cluster. That reports their errors.
+void rehearse_folders(const Daemon& daemon, const compose::Project& project,
+                      const std::vector<compose::Upload>& uploads, const Json& deployed) {
+  if (!uploads.empty()) std::ignore = UploadNames::of_stack(daemon, project.name);
+  for (const compose::Upload& upload : uploads)
+    ProjectFolder(daemon, project, upload).rehearse(deployed);
+  for (const Json& service : deployed) {
+    const Json& spec = value_at(service, "/Spec");
+    for (const Json& mount : array_at(spec, kMountsPointer)) {
+      const MountedFiles files = files_of(spec, mount);
+      if (!files.image.empty())
+        ProjectFolder(daemon, project, {"", "", text_at(mount, "/Source"), ""}).rehearse(deployed);
+      if (!files.secret.empty()) std::ignore = daemon.get("/secrets/" + url_escape(files.secret));
+    }
+  }
+}
+
+// The image of the first deployed mount whose place `upload` takes in the request `body`; or "".
+std::string former_image(const Json& deployed, const Json& body, const compose::Upload& upload) {
+  for (const Json& spec : array_at(body, "/Services")) {
+    for (const Json& mount : array_at(spec, kMountsPointer)) {
+      if (label_of(mount, model::kStackFilesLabel) != upload.shown) continue;
+      for (const Json& service : deployed) {
+        if (text_at(service, "/Spec/Name") != text_at(spec, "/Name")) continue;
+        for (const Json& old : array_at(value_at(service, "/Spec"), kMountsPointer)) {
+          if (text_at(old, "/Target") == text_at(mount, "/Target"))
+            return label_of(old, model::kStackFilesLabel);
+        }
+      }
+    }
+  }
+  return "";
 }
 
 }  // namespace
@@ -296,9 +332,11 @@ Status find_deployed_folders(const Daemon& daemon, const Json& deployed,
   return {};
 }
 
-Result<Strings> send_folders(const Daemon& daemon, const compose::Project& project,
+Result<Strings> send_folders(const Daemon& manager, const compose::Project& project,
                              const std::vector<compose::Upload>& uploads,
                              const FolderOptions& options, const Json& deployed, Json& body) {
+  const Daemon daemon = manager.remembering();
+  daemon.rehearse([&] { rehearse_folders(daemon, project, uploads, deployed); });
   Folders folders;
   for (const compose::Upload& upload : uploads)
     folders.try_emplace(upload.path, daemon, project, upload);
@@ -320,7 +358,9 @@ Result<Strings> send_folders(const Daemon& daemon, const compose::Project& proje
                   folders.empty() ? UploadNames() : UploadNames::of_stack(daemon, project.name));
   SKEP_TRY(examine_all(deployed, names, folders, warnings));
   for (auto& [path, folder] : folders) {
-    SKEP_TRY_ASSIGN(files[folder.upload().shown], folder.provide(options, names, body));
+    SKEP_TRY_ASSIGN(
+        files[folder.upload().shown],
+        folder.provide(options, names, former_image(deployed, body, folder.upload()), body));
   }
   for (Json& spec : body["Services"]) {
     // By index, because a new key in the spec moves its other values.
@@ -338,12 +378,15 @@ Result<Strings> send_folders(const Daemon& daemon, const compose::Project& proje
 void remove_unused_folders(const Daemon& daemon, const std::string& stack) {
   const auto remove_all = [&]() -> Status {
     SKEP_TRY_ASSIGN(const Json images, daemon.get(kStoredImagesPath));
+    Strings paths;
     for (const Json& image : images) {
       const std::string name = text_at(image, "/Name");
-      if (!name.starts_with(folder_image_prefix(stack)) || flag_at(image, "/Replaced")) continue;
-      // The managers refuse to remove an image that is needed, and take this only from an admin.
-      // They remove the old uploads of other users by themselves.
-      const Result<Json> removed = daemon.del(kStoredImagesPath + ("/" + url_escape(name)));
+      if (name.starts_with(folder_image_prefix(stack)) && !flag_at(image, "/Replaced"))
+        paths.push_back(kStoredImagesPath + ("/" + url_escape(name)));
+    }
+    // The managers refuse to remove an image that is needed, and take this only from an admin.
+    // They remove the old uploads of other users by themselves.
+    for (const Result<Json>& removed : daemon.exchange_all(Method::del, paths)) {
       if (removed || removed.error().kind == ErrorKind::conflict) continue;
       if (removed.error().kind == ErrorKind::not_found) continue;  // another deploy was faster
       return removed.error().kind == ErrorKind::denied ? Status() : fail(removed.error());

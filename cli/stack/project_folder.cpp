@@ -23,7 +23,6 @@
 namespace skep::cli {
 namespace {
 
-constexpr size_t kLayerPieceBytes = 256 << 10;
 // On the secret with an upload's keys: a line for each, with its stamp_of() and its path. Version
 // 1.0 has only the paths, as far as they fit.
 constexpr char kKeyNamesLabel[] = "com.docker.compose.files";
@@ -205,6 +204,11 @@ Result<std::vector<EditConflict>> ProjectFolder::ask_sites() {
   return conflicts;
 }
 
+void ProjectFolder::rehearse(const Json& deployed) {
+  std::ignore = stored_image();  // the real call reports the errors
+  if (!upload_.volume.empty()) std::ignore = find_sites(deployed);
+}
+
 Status ProjectFolder::find_sites(const Json& deployed) {
   SKEP_TRY_ASSIGN(const std::set<std::string> nodes, find_users(deployed));
   for (const std::string& node : nodes) {
@@ -222,9 +226,15 @@ Status ProjectFolder::find_sites(const Json& deployed) {
 // asked, because a hostile one could get the files by pretending to have the volume.
 Result<std::set<std::string>> ProjectFolder::find_users(const Json& deployed) {
   std::set<std::string> nodes, former;
-  SKEP_TRY_ASSIGN(const Json records,
-                  daemon_.get("/skep/v1/volume-nodes?volume=" + url_escape(upload_.volume)));
-  for (const Json& record : records) nodes.insert(text_at(record, "/Node"));
+  // All is asked before an error counts, so that a rehearsal needs only one round trip.
+  Status answered;
+  const auto fetch = [&](const std::string& path) {
+    Result<Json> answer = daemon_.get(path);
+    if (!answer && answered) answered = fail(answer.error());
+    return std::move(answer).value_or(Json());
+  };
+  for (const Json& record : fetch("/skep/v1/volume-nodes?volume=" + url_escape(upload_.volume)))
+    nodes.insert(text_at(record, "/Node"));
   homes_ = nodes;
   for (const Json& service : deployed) {
     const Json& spec = value_at(service, "/Spec");
@@ -239,14 +249,12 @@ Result<std::set<std::string>> ProjectFolder::find_users(const Json& deployed) {
       // There is no record for a global service, an unwritten folder, or a task that couldn't start.
       SKEP_TRY_ASSIGN(const std::string filter,
                       filters_value({"service=" + text_at(service, "/ID")}));
-      SKEP_TRY_ASSIGN(const Json tasks, daemon_.get("/tasks?filters=" + filter));
-      for (const Json& task : tasks)
+      for (const Json& task : fetch("/tasks?filters=" + filter))
         (text_at(task, "/DesiredState") == "shutdown" ? former : nodes)
             .insert(text_at(task, "/NodeID"));
       if (!is_own) continue;
       // Only the folded form has the conditions, and it leaves out nodes.
-      SKEP_TRY_ASSIGN(const Json folded, daemon_.get("/tasks?fold=1&filters=" + filter));
-      for (const Json& task : folded) {
+      for (const Json& task : fetch("/tasks?fold=1&filters=" + filter)) {
         lacks_upload_ |= text_at(task, "/DesiredState") == "running" &&
                          text_at(task, "/Status/State") == "running" &&
                          !flag_at(task, "/NodeDown") &&
@@ -255,13 +263,12 @@ Result<std::set<std::string>> ProjectFolder::find_users(const Json& deployed) {
     }
   }
   nodes.erase("");
-  if (!nodes.empty()) return nodes;
+  if (answered && !nodes.empty()) return nodes;
   // Nothing else is left of a global service that was removed.
-  SKEP_TRY_ASSIGN(const Json rows,
-                  daemon_.get("/skep/v1/volume-records?name=" + url_escape(upload_.volume)));
-  for (const Json& row : rows) {
+  for (const Json& row : fetch("/skep/v1/volume-records?name=" + url_escape(upload_.volume))) {
     if (text_at(row, "/State") == "confirmed") former.insert(text_at(row, "/Node"));
   }
+  SKEP_TRY(answered);
   former.erase("");
   return former;
 }
@@ -308,7 +315,7 @@ Status ProjectFolder::compare_keys(const UploadNames& names, Strings& warnings) 
 }
 
 Result<MountedFiles> ProjectFolder::provide(const FolderOptions& options, const UploadNames& names,
-                                            Json& body) {
+                                            const std::string& former, Json& body) {
   if (keeps_deployed_) return *deployed_;
   MountedFiles files{.secret = keeps_keys_ ? deployed_->secret : ""};
   // Otherwise it is an upload of version 1.0, whose services a new label would restart.
@@ -330,7 +337,7 @@ Result<MountedFiles> ProjectFolder::provide(const FolderOptions& options, const 
   if (files.image != name_) return files;
   if (!options.quiet) say("upload " + upload_.shown + " as a stored image, which isn't encrypted");
   if (options.dry_run) return files;
-  if (const Status pushed = push(names.salt(contents_.version)); !pushed)
+  if (const Status pushed = push(names.salt(contents_.version), former); !pushed)
     return fail(pushed.error().within("can't upload " + upload_.shown));
   SKEP_TRY_ASSIGN(files.image, stored_image());
   if (files.image != name_) return files;
@@ -362,7 +369,7 @@ Status ProjectFolder::settle(const FolderOptions& options) const {
                                  .purpose = "a refill",
                                  .stops_users = true,
                                  .writes = true};
-    SKEP_TRY_ASSIGN(const VolumeLease lease, VolumeLease::take(daemon_, wish));
+    SKEP_TRY_ASSIGN(const VolumeLease lease, VolumeLease::take(daemon_.forgetting(), wish));
     SKEP_TRY(lease.wait());
     const std::string order = is_whole ? order_.id : order_.text();
     SKEP_TRY(site.daemon.upload_file(site.path("refill?upload=" + url_escape(order)),
@@ -372,10 +379,13 @@ Status ProjectFolder::settle(const FolderOptions& options) const {
   return {};
 }
 
+Result<Json> ProjectFolder::stored_images() const {
+  return daemon_.get(kStoredImagesPath + ("?stack=" + url_escape(project_.name)));
+}
+
 // The image's name, followed by its digest if a manager has it.
 Result<std::string> ProjectFolder::stored_image() const {
-  SKEP_TRY_ASSIGN(const Json images,
-                  daemon_.get(kStoredImagesPath + ("?stack=" + url_escape(project_.name))));
+  SKEP_TRY_ASSIGN(const Json images, stored_images());
   for (const Json& image : images) {
     if (text_at(image, "/Name") == name_ && !flag_at(image, "/Replaced") &&
         integer_at(image, "/Copies") > 0)
@@ -394,22 +404,31 @@ Result<FolderArchive> ProjectFolder::packed(WithKeys keys, const std::string& sa
   return Result<FolderArchive>(std::move(archive));
 }
 
-Status ProjectFolder::push(const std::string& salt) const {
-  SKEP_TRY_ASSIGN(const FolderArchive archive, packed(WithKeys::no, salt));
-  const auto next = [file = archive.file.get()] {
-    return or_error(ErrorKind::internal, os::read_up_to(file, kLayerPieceBytes, "an archive"));
-  };
+Status ProjectFolder::push(const std::string& salt, const std::string& former) const {
+  SKEP_TRY_ASSIGN(FolderArchive archive, packed(WithKeys::no, salt));
+  SKEP_TRY_ASSIGN(const Json images, stored_images());
+  const Daemon daemon = daemon_.forgetting();
+  const int file = archive.file.get();
+  SKEP_TRY_ASSIGN(const std::vector<Piece> pieces, pieces_of(file, archive.ends));
   ImageFiles blobs;
-  SKEP_TRY_ASSIGN(const std::string layer, blobs.add_blob(next));
+  SKEP_TRY_ASSIGN(const std::string layer, blobs.keep(std::move(archive.file)));
+  for (const Json& image : images) {
+    // After any failure, the whole layer is sent.
+    if (pieces.size() > 1 && former == text_at(image, "/Name") + "@" + text_at(image, "/Digest") &&
+        EarlierImage::read(daemon, project_.name, image)
+            .send_difference(daemon, layer, file, pieces))
+      blobs.skip(layer);
+  }
   Json config = Json::parse(R"({"os": "linux", "config": {}, "rootfs": {"type": "layers"}})");
   config["rootfs"]["diff_ids"].push_back(archive.diff_id);
+  add_pieces(pieces, config);
   std::vector<PlatformImage> platforms;
   for (const char* architecture : {"amd64", "arm64"}) {  // all that skep runs on
     config["architecture"] = architecture;
     SKEP_TRY_ASSIGN(const std::string digest, blobs.add_document(config));
     SKEP_TRY_ASSIGN(platforms.emplace_back(), blobs.add_image(digest, {layer}));
   }
-  SKEP_TRY(blobs.push(daemon_, project_.name, name_, platforms));
+  SKEP_TRY(blobs.push(daemon, project_.name, name_, platforms));
   return {};
 }
 

@@ -42,6 +42,7 @@ struct EditConflict {
 
 class ProjectFolder {
  public:
+  // `daemon` may be from Daemon::remembering().
   ProjectFolder(const Daemon& daemon, const compose::Project& project, compose::Upload upload)
       : daemon_(daemon), project_(project), upload_(std::move(upload)) {}
 
@@ -61,6 +62,8 @@ class ProjectFolder {
   bool is_left_out() const { return is_left_out_; }
   // The part of examine() that needs no files.
   Status find_sites(const Json& deployed);
+  // Makes the requests of find_sites() and provide(), for Daemon::rehearse().
+  void rehearse(const Json& deployed);
   // Whether a node has the volume, or may have it. Requires: find_sites() has succeeded.
   bool may_have_volume() const { return !sites_.empty() || !all_answered_; }
 
@@ -69,8 +72,9 @@ class ProjectFolder {
   Result<bool> has_data(const Json& deployed);
 
   // Returns the files for the folder's mounts. Uploads their image if need be, and adds their secret to
-  // the deploy request `body`.
-  Result<MountedFiles> provide(const FolderOptions& options, const UploadNames& names, Json& body);
+  // the deploy request `body`. `former` is the image that those mounts have so far, if any.
+  Result<MountedFiles> provide(const FolderOptions& options, const UploadNames& names,
+                               const std::string& former, Json& body);
   // Carries out the choices in each volume.
   Status settle(const FolderOptions& options) const;
 
@@ -81,9 +85,10 @@ class ProjectFolder {
   Result<Json> ask(const VolumeSite& site, const archiver::EditOrder& order) const;
   Result<std::vector<EditConflict>> ask_sites();
   Result<std::set<std::string>> find_users(const Json& deployed);
+  Result<Json> stored_images() const;
   Result<std::string> stored_image() const;
   Result<FolderArchive> packed(WithKeys keys, const std::string& salt) const;
-  Status push(const std::string& salt) const;
+  Status push(const std::string& salt, const std::string& former) const;
 
   std::string part() const { return upload_.subpath.empty() ? "." : "./" + upload_.subpath; }
   std::string in_volume(const std::string& path) const;   // for an absolute path

@@ -8,6 +8,7 @@ find_library(SKEP_RE2 re2 REQUIRED)
 # A target of its own, which the simulator runs without drivers.
 skep_library(skep_volume_queues SOURCES volumes/volume_queues.cpp LINK skep_async skep_base skep_model)
 
+skep_for_speed(containers/log_reader.cpp)
 skep_library(skep_agent
   SOURCES agent.cpp agent_db.cpp identity_text.cpp
     containers/container_files.cpp containers/container_request.cpp containers/container_table.cpp

@@ -4,6 +4,7 @@ find_package(nlohmann_json REQUIRED)
 find_library(SKEP_RE2 re2 REQUIRED)
 add_subdirectory(docker_json)
 add_subdirectory(page)
+skep_for_speed(logs/line_origins.cpp logs/log_format.cpp logs/log_merge.cpp logs/node_logs.cpp logs/service_logs.cpp logs/task_line.cpp)
 skep_library(skep_api
   SOURCES engine/absent.cpp engine/archive.cpp engine/attach.cpp engine/containers.cpp engine/disk_usage.cpp
     engine/events.cpp engine/exec.cpp engine/files.cpp engine/image_transfers.cpp engine/images.cpp engine/networks.cpp
@@ -12,7 +13,7 @@ skep_library(skep_api
     handler/host_facts.cpp handler/image_lookups.cpp handler/large_read.cpp handler/lookup.cpp
     handler/process_streams.cpp handler/progress_lines.cpp handler/scopes.cpp
     handler/service_specs.cpp handler/subnet_rights.cpp handler/volume_checks.cpp
-    http/http.cpp http/stream.cpp http/stream_exchange.cpp http/websocket.cpp logs/log_format.cpp
+    http/http.cpp http/stream.cpp http/stream_exchange.cpp http/websocket.cpp logs/line_origins.cpp logs/log_format.cpp
     logs/log_merge.cpp logs/node_logs.cpp logs/service_logs.cpp logs/task_line.cpp metrics/exposition.cpp
     metrics/families.cpp metrics/metrics_listener.cpp metrics/records.cpp metrics/scrape.cpp page/logins.cpp
     page/page.cpp page/routes.cpp remote/forwarding.cpp remote/node_call.cpp remote/node_client.cpp server/connection.cpp server/routing.cpp

@@ -54,6 +54,10 @@ class NodeControl final : public manager::Control {
   asio::awaitable<Result<manager::Digests>> stored_blobs(manager::Digests images) override {
     return images_.blobs(std::move(images));
   }
+  asio::awaitable<Result<std::string>> read_stored_blob(std::string image, std::string blob,
+                                                        uint64_t offset) override {
+    return images_.read_blob(std::move(image), std::move(blob), offset);
+  }
   asio::awaitable<Result<data::Needs>> needed_volumes(data::Marks volumes) override;
   asio::awaitable<Result<data::Elsewhere>> find_volume(std::string name) override;
   void serve_tunnels(transport::TunnelHandler handler) override;

@@ -51,6 +51,10 @@ class StoredImages {
   asio::awaitable<Result<manager::Digests>> blobs(manager::Digests images) {
     return folders_.list_blobs(std::move(images));
   }
+  asio::awaitable<Result<std::string>> read_blob(std::string image, std::string blob,
+                                                 uint64_t offset) {
+    return folders_.read(std::move(image), std::move(blob), offset);
+  }
 
  private:
   using Handled = asio::awaitable<Result<std::string>>;

@@ -6,7 +6,7 @@ find_library(SKEP_ZSTD zstd REQUIRED)
 find_library(SKEP_XXHASH xxhash REQUIRED)
 set(SKEP_HEADERS json)
 
-add_executable(skep-archive container.cpp edits.cpp main.cpp read_tree.cpp sandbox.cpp spool.cpp staging.cpp tar.cpp
+add_executable(skep-archive container.cpp disk.cpp edits.cpp main.cpp read_tree.cpp sandbox.cpp spool.cpp staging.cpp tar.cpp
   uploads.cpp volume.cpp write_tree.cpp)
 target_link_libraries(skep-archive PRIVATE skep_model LibArchive::LibArchive ${SKEP_ZSTD} ${SKEP_XXHASH} Threads::Threads)
 target_link_options(skep-archive PRIVATE -Wl,--as-needed)

@@ -27,6 +27,7 @@
 #include <sstream>
 
 #include "lib/archive/copy.hpp"
+#include "lib/archive/disk.hpp"
 
 namespace skep::archiver {
 namespace {
@@ -329,9 +330,10 @@ Status populate(const Tree& image, const Descriptor& source, const std::string& 
   SKEP_TRY_ASSIGN(const WriteOptions options, options_that_suit(staging.root.get()));
   // Remove the default ACL, or the files would inherit it. The call fails harmlessly without ACLs.
   fremovexattr(staging.root.get(), kDefaultAcl);
-  return write_tree(staging, options, [&](const Sink& sink) {
+  SKEP_TRY(write_tree(staging, options, [&](const Sink& sink) {
     return read_tree(image, source, ".", {options.detail}, sink);
-  });
+  }));
+  return flush(staging);
 }
 
 Result<json> image_job(const std::string& action, const json& job) {

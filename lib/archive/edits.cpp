@@ -11,6 +11,7 @@
 #include <cerrno>
 
 #include "lib/archive/database_files.hpp"
+#include "lib/archive/disk.hpp"
 
 namespace skep::archiver {
 namespace {

@@ -20,6 +20,7 @@
 //             upload. Without one, it has `has_data` if the part has other data
 //   look      sends `room`: whether the folder is written, and its stamp as `bytes`. ID is the stamp of
 //             a look that found it unwritten, or empty
+//   stamp     sends `progress`, and then `room` with the stamp_of() the files (disk.hpp) as `bytes`
 //   verify    like unpack, but before `staged` it compares the disk with the archive's digest
 //   tidy      cleans up after any interrupted unpack with this ID, and sends `room` (free space)
 //   recover   cleans up after every interrupted unpack. Requires: no other node is unpacking

@@ -4,14 +4,13 @@
 
 #include <fcntl.h>
 #include <linux/fs.h>
-#include <linux/magic.h>
 #include <sys/ioctl.h>
 #include <sys/statvfs.h>
-#include <sys/vfs.h>
 
 #include <algorithm>
 #include <cerrno>
 
+#include "lib/archive/disk.hpp"
 #include "lib/archive/protocol.hpp"
 
 namespace skep::archiver {
@@ -21,10 +20,6 @@ constexpr off_t kCopyBytes = 8 << 20;  // between two checks of the room
 constexpr off_t kBlockBytes = 4096;    // only aligned ranges can share blocks
 constexpr off_t kAlignedFileBytes = 64 << 10;
 constexpr std::chrono::milliseconds kWatchPeriod{200};
-// A file whose time is this close to the first pass may have changed unseen: a write sets the time
-// before it changes the data, and some file systems count in whole seconds.
-constexpr time_t kDoubtSeconds = 2;
-constexpr long kZfsMagic = 0x2fc12fc1;
 
 // The parts of an entry have no padding that matters, and only this process reads them.
 template <class Plain>
@@ -104,16 +99,9 @@ void Spool::begin_second_pass(std::optional<std::set<ino_t>> mapped) {
   is_second_pass_ = true;
 }
 
-// Whether each change of the file sets its ctime, by this machine's clock. A network file system has
-// its server's clock, and FUSE promises nothing.
 bool Spool::has_true_times(const Entry& entry) {
   const auto [known, is_new] = true_times_.try_emplace(entry.about.st_dev, false);
-  struct statfs system {};
-  if (is_new && fstatfs(entry.file, &system) == 0) {
-    for (const long magic : {long{EXT4_SUPER_MAGIC}, long{XFS_SUPER_MAGIC}, long{BTRFS_SUPER_MAGIC},
-                             long{F2FS_SUPER_MAGIC}, kZfsMagic})
-      known->second |= system.f_type == magic;
-  }
+  if (is_new) known->second = archiver::has_true_times(entry.file);
   return known->second;
 }
 

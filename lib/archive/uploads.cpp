@@ -10,6 +10,7 @@
 
 #include <cerrno>
 
+#include "lib/archive/disk.hpp"
 #include "lib/archive/staging.hpp"
 
 namespace skep::archiver {
@@ -450,11 +451,6 @@ Status mark_upload(const Tree& staged, const std::string& id, const Pulse& pulse
     bases[path] = file.hash;
   }
   return end_edit(staged, {.part = "."}, bases, id);
-}
-
-Status flush(const Tree& tree) {
-  const Descriptor top(openat(tree.root.get(), ".", O_DIRECTORY));
-  return must(top ? syncfs(top.get()) : -1, "writing to the disk");
 }
 
 }  // namespace skep::archiver

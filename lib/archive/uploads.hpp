@@ -97,7 +97,4 @@ Status end_edit(const Tree& volume, const FolderSurvey& before,
                 const std::map<std::string, uint64_t>& bases, const std::string& id);
 // Marks all files in `staged` as those of the upload `id`.
 Status mark_upload(const Tree& staged, const std::string& id, const Pulse& pulse);
-// Writes the tree's file system to the disk.
-Status flush(const Tree& tree);
-
 }  // namespace skep::archiver

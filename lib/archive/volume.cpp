@@ -24,6 +24,7 @@
 #include <string_view>
 
 #include "lib/archive/copy.hpp"
+#include "lib/archive/disk.hpp"
 #include "lib/archive/edits.hpp"
 #include "lib/archive/protocol.hpp"
 #include "lib/archive/spool.hpp"
@@ -350,6 +351,12 @@ Status capture(Volume& volume, Spool& spool) {
   return {};
 }
 
+Status send_stamp(const Volume& volume) {
+  const Source files = [&](const Sink& sink) { return Scan().run(volume, {Detail::basic}, sink); };
+  SKEP_TRY_ASSIGN(const uint64_t stamp, stamp_of(volume.root, files));
+  return send_message({.kind = Kind::room, .bytes = stamp});
+}
+
 // Lists the files that any process has mapped as shared and writable. Numbers of different file
 // systems aren't told apart: btrfs names other devices here than in stat().
 Status send_mapped() {
@@ -463,9 +470,7 @@ Result<std::string> stage_archive(const Tree& staged, const std::string& action)
     return std::string_view(plain);
   };
   SKEP_TRY(write_tree(staged, {}, [&](const Sink& sink) { return read_archive(next, sink); }));
-  // Flush the restored files. syncfs() also reports every write error that has occurred on this
-  // file system since `staged.root` was opened.
-  SKEP_TRY(must(syncfs(staged.root.get()), "writing to the disk"));
+  SKEP_TRY(flush(staged));
   if (action == "verify") SKEP_TRY(verify(staged, input));
   SKEP_TRY(send_message({Kind::staged}));
   return receive_message(Kind::commit);
@@ -602,7 +607,7 @@ Status volume_job(const std::string& action, const std::string& folder, const st
   const bool packs = action == "pack" || action == "capture";
   if (packs) std::setlocale(LC_CTYPE, "C.UTF-8");
   const bool reads = packs || action == "measure" || action == "check" || action == "look" ||
-                     action == "upload" || action == "compare";
+                     action == "upload" || action == "compare" || action == "stamp";
   Spool spool(action == "capture" ? id : "");
   Volume volume;
   if (part != ".") volume.only = part;
@@ -612,6 +617,7 @@ Status volume_job(const std::string& action, const std::string& folder, const st
   if (action == "pack") return pack(volume);
   if (action == "capture") return capture(volume, spool);
   if (action == "check") return check_stream();
+  if (action == "stamp") return send_stamp(volume);
   if (action == "upload") return send_upload(volume, EditOrder::parse(id).part);
   if (action == "look") return look_at_folder(volume, id);
   if (action == "edit") return edit_folder(volume, EditOrder::parse(id));

@@ -90,7 +90,6 @@ class Work {
   void gather(const Begun& begun) {
     if (mkdirat(folder_, begun.name.c_str(), 0700) != 0) throw filling_failed(begun.name);
     archive("populate", begun.name);
-    if (syncfs(folder_) != 0) throw filling_failed("sync");
   }
 
   void take_back(const Begun& begun) {

@@ -14,6 +14,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -115,6 +116,8 @@ struct LogLine {
   bool begins = true;
   model::Labels attrs{};  // its tag, and the chosen labels and environment
 };
+// Takes the next lines of a log, of which it may move the texts away. Returns whether it wants more.
+using LogSink = std::function<asio::awaitable<bool>(std::span<LogLine>)>;
 
 struct LogQuery {
   bool out = true;
@@ -125,6 +128,7 @@ struct LogQuery {
   model::WallTime until;
   // Optional. With `follow`, called each time all of a running container's output was delivered.
   std::function<void()> caught_up{};
+  size_t readers = 1;  // how many logs the request reads at once; they share its memory
   // The rest is for the logs of services, and is applied by the API.
   std::string grep{};   // only lines with this text count, in any case of ASCII letters
   bool former = false;  // include the tasks that have left the history
@@ -206,17 +210,14 @@ class Containers {
   // Waits until the container meets `condition`, and returns its exit code.
   virtual asio::awaitable<Result<int64_t>> wait(std::string id, WaitCondition condition) = 0;
 
-  // Calls `sink` for each line until it returns false. Returns at the end of the log or, when
+  // Calls `sink` with the lines until it returns false. Returns at the end of the log or, when
   // following, once the container has exited and everything has been read.
-  virtual asio::awaitable<Status> logs(
-      std::string id, LogQuery query,
-      std::function<asio::awaitable<bool>(const LogLine&)> sink) = 0;
+  virtual asio::awaitable<Status> logs(std::string id, LogQuery query, LogSink sink) = 0;
 
   // Lists the logs that this node keeps of the service's former tasks, oldest first.
   virtual asio::awaitable<Result<std::vector<FormerLog>>> former_logs(model::ServiceId service) = 0;
   // Like logs(), for one of those. It has no lines if it was deleted meanwhile.
-  virtual asio::awaitable<Status> read_former(
-      FormerLog log, LogQuery query, std::function<asio::awaitable<bool>(const LogLine&)> sink) = 0;
+  virtual asio::awaitable<Status> read_former(FormerLog log, LogQuery query, LogSink sink) = 0;
 
   virtual Result<std::string> exec_create(ExecConfig config) = 0;  // exec id, 64 hex
   virtual Result<ExecState> exec_inspect(std::string_view exec_id) const = 0;

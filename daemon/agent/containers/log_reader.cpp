@@ -33,6 +33,7 @@
 #include "daemon/base/clock.hpp"
 #include "lib/os_error.hpp"
 #include "sdk/os/descriptor.hpp"
+#include "sdk/os/files.hpp"
 #include "sdk/os/json.hpp"
 #include "sdk/os/truncation.hpp"
 
@@ -41,12 +42,15 @@ using namespace asio::experimental::awaitable_operators;
 
 namespace {
 
-// Bytes per read. Small, because `service logs` has a reader per task, and they take turns parsing.
-constexpr size_t kLogChunk = size_t{16} << 10;
+// Bytes per read. The readers of one request share the first, and each gets at least the second.
+constexpr size_t kLogChunkMax = size_t{64} << 10, kLogChunkMin = size_t{16} << 10;
 constexpr off_t kTailBytesFirst = 4 << 10;      // where the search for the last lines begins
 constexpr size_t kRecordMax = size_t{1} << 20;  // longer ones are skipped as corrupt
 constexpr size_t kLineMax = size_t{1} << 20;    // longer lines are split into pieces
 constexpr size_t kStreams = 2;
+constexpr off_t kProbeBytes = 64 << 10;  // usually has a whole record
+// A search begins this much too early, for a clock that was set back a little, and for the coarse times of files.
+constexpr std::chrono::seconds kClockSlack{2};
 constexpr int kOpenTries = 10;
 constexpr std::chrono::milliseconds kWriterBehindMax{1000};
 constexpr std::chrono::milliseconds kWriterPollPeriod{20};
@@ -127,9 +131,31 @@ struct Record {
   bool partial = false;  // continued in the stream's next record
 };
 
+// Parses the times of records, of which many begin with the same second.
+class TimeParser {
+ public:
+  std::optional<model::WallTime> parse(std::string_view text) {
+    constexpr size_t kSecondEnd = 20, kDigits = 9;  // 2026-01-01T00:00:00.
+    const bool is_usual = text.size() == kSecondEnd + kDigits + 1 && text[kSecondEnd - 1] == '.' &&
+                          text.back() == 'Z';
+    const auto fraction =
+        is_usual ? model::parse_number<uint32_t>(text.substr(kSecondEnd, kDigits)) : std::nullopt;
+    if (!fraction) return model::parse_time(text);
+    if (text.substr(0, kSecondEnd) != second_text_) {
+      second_text_ = text.substr(0, kSecondEnd);
+      second_ = model::parse_time(second_text_ + "0Z");
+    }
+    return second_ ? std::optional(*second_ + model::Nanoseconds(*fraction)) : std::nullopt;
+  }
+
+ private:
+  std::string second_text_;
+  std::optional<model::WallTime> second_;
+};
+
 // A fast path for the usual log record: a whole line, without attributes or rare escapes. Returns
 // nullopt for any other. Without it, `docker logs` spends most of its time in the JSON parser.
-std::optional<Record> parse_usual_record(std::string_view text) {
+std::optional<Record> parse_usual_record(std::string_view text, TimeParser& times) {
   const auto take = [&text](std::string_view start) {
     const bool found = text.starts_with(start);
     if (found) text.remove_prefix(start.size());
@@ -141,12 +167,19 @@ std::optional<Record> parse_usual_record(std::string_view text) {
   while (true) {
     std::string_view plain = text.substr(0, text.find('"'));
     plain = plain.substr(0, plain.find('\\'));
+    if (line.empty()) line.reserve(plain.size() + 1);  // mostly, only the newline follows
     line += plain;
     text.remove_prefix(plain.size());
     if (take(R"(\n)")) {
       line += '\n';
-    } else if (take(R"(\")")) {
-      line += '"';
+    } else if (text.starts_with(R"(\")") || text.starts_with(R"(\\)")) {
+      line += text[1];
+      text.remove_prefix(2);
+    } else if (take(R"(\u00)")) {  // such as a tab, or the start of a colour
+      const std::optional<uint8_t> code = model::parse_number<uint8_t>(text.substr(0, 2), 16);
+      if (text.size() < 2 || !code || *code >= 0x80) return std::nullopt;
+      line += static_cast<char>(*code);
+      text.remove_prefix(2);
     } else {
       break;
     }
@@ -154,15 +187,15 @@ std::optional<Record> parse_usual_record(std::string_view text) {
   record.piece.is_stderr = take(R"(","stream":"stderr","time":")");
   if (!record.piece.is_stderr && !take(R"(","stream":"stdout","time":")")) return std::nullopt;
   if (!text.ends_with(R"("})")) return std::nullopt;
-  const std::optional<model::WallTime> time = model::parse_time(text.substr(0, text.size() - 2));
+  const std::optional<model::WallTime> time = times.parse(text.substr(0, text.size() - 2));
   if (!time) return std::nullopt;
   record.piece.time = *time;
   return record;
 }
 
 // Returns nullopt for a malformed record.
-std::optional<Record> parse_record(std::string_view text) {
-  if (std::optional<Record> usual = parse_usual_record(text)) return usual;
+std::optional<Record> parse_record(std::string_view text, TimeParser& times) {
+  if (std::optional<Record> usual = parse_usual_record(text, times)) return usual;
   const nlohmann::json object = parse_json(text);
   if (!object.is_object()) return std::nullopt;
   const auto log = object.find("log");
@@ -188,8 +221,9 @@ std::optional<Record> parse_record(std::string_view text) {
 // Joins partial log records into whole lines, separately for stdout and stderr.
 class Joiner {
  public:
-  void add(Record record, std::deque<LogLine>* lines) {
+  void add(Record&& record, std::vector<LogLine>* lines) {
     std::optional<LogLine>& begun = begun_[record.piece.is_stderr ? 1 : 0];
+    if (!begun && !record.partial) return lines->push_back(std::move(record.piece));
     if (begun) {
       begun->text += record.piece.text;
     } else {
@@ -202,7 +236,7 @@ class Joiner {
   }
   bool has_begun() const { return begun_[0] || begun_[1]; }
   // Flushes partial lines at the end of the log.
-  void end(std::deque<LogLine>* lines) {
+  void end(std::vector<LogLine>* lines) {
     for (std::optional<LogLine>& begun : begun_) {
       if (begun && !begun->text.empty()) lines->push_back(std::move(*begun));
       begun.reset();
@@ -216,7 +250,10 @@ class Joiner {
 // Reads a container's log files in order, from older to newer.
 class Reader {
  public:
-  explicit Reader(const LogSource& source) : folder_(source.folder), disk_(source.disk) {}
+  Reader(const LogSource& source, const LogQuery& query)
+      : folder_(source.folder),
+        disk_(source.disk),
+        chunk_bytes_(std::max(kLogChunkMin, kLogChunkMax / query.readers)) {}
 
   // Calls one of the methods below off the event loop, because the disk may hang. BlockingWork
   // waits for its job even after a cancellation, so the job may use references.
@@ -280,6 +317,23 @@ class Reader {
            lseek(file_->get(), about.st_size - bytes, SEEK_SET) > 0;
   }
 
+  // Goes to a place before the first line of the time `since` or later, and near it. Returns false if there is no file.
+  bool seek(model::WallTime since) {
+    const std::vector<LogFile> files = log_files(folder_);
+    const auto first = std::ranges::find_if(files, [&](const LogFile& one) {
+      return one.modified_ns >= (since + -kClockSlack).unix_ns;
+    });
+    if (files.empty() || !open(first == files.end() ? files.back() : *first)) return false;
+    off_t before = 0;
+    for (off_t after = unpacked_ ? 0 : lseek(file_->get(), 0, SEEK_END);
+         after - before > kProbeBytes;) {
+      const off_t middle = before + (after - before) / 2;
+      const model::WallTime time = time_after(middle);
+      (time && time < since + -kClockSlack ? before : after) = middle;
+    }
+    return lseek(file_->get(), before, SEEK_SET) == before;
+  }
+
   // A saved position. It stays valid even if the file is rotated away.
   struct Place {
     std::shared_ptr<const Descriptor> file;
@@ -313,32 +367,33 @@ class Reader {
   }
 
   // Appends the next chunk's lines to `lines`. Returns false at the current end of the file.
-  Result<bool> read_chunk(std::deque<LogLine>* lines) {
-    char bytes[kLogChunk];
+  Result<bool> read_chunk(std::vector<LogLine>* lines) {
+    const auto bytes = std::make_unique_for_overwrite<char[]>(chunk_bytes_);
     ssize_t count = 0;
     do {
-      count = unpacked_ ? gzread(unpacked_->get(), bytes, sizeof bytes)
-                        : read(file_->get(), bytes, sizeof bytes);
+      count = unpacked_ ? gzread(unpacked_->get(), bytes.get(), static_cast<unsigned>(chunk_bytes_))
+                        : read(file_->get(), bytes.get(), chunk_bytes_);
     } while (count < 0 && errno == EINTR && !unpacked_);
     if (count < 0 && !unpacked_) return fail_errno("can't read the log");
     if (count <= 0) return false;  // the rest of a damaged compressed file is skipped
     if (!unpacked_) bytes_read_ += static_cast<uint64_t>(count);
-    rest_.append(bytes, static_cast<size_t>(count));
+    rest_.append(bytes.get(), static_cast<size_t>(count));
     if (rewind_if_truncated()) return true;
     size_t from = 0;
     for (size_t end = rest_.find('\n'); end != std::string::npos; end = rest_.find('\n', from)) {
-      std::optional<Record> record = parse_record(std::string_view(rest_).substr(from, end - from));
+      std::optional<Record> record =
+          parse_record(std::string_view(rest_).substr(from, end - from), times_);
       if (record) joiner_.add(std::move(*record), lines);
       from = end + 1;
     }
-    rest_.erase(0, from);
+    rest_ = rest_.substr(from);  // a reader that waits keeps no large buffer
     if (rest_.size() > kRecordMax) rest_.clear();
     return true;
   }
 
   // Returns any unterminated lines.
-  std::deque<LogLine> unfinished() {
-    std::deque<LogLine> lines;
+  std::vector<LogLine> unfinished() {
+    std::vector<LogLine> lines;
     joiner_.end(&lines);
     return lines;
   }
@@ -347,6 +402,18 @@ class Reader {
   bool is_compressed() const { return unpacked_.has_value(); }
 
  private:
+  // The time of the first whole record after this offset; unset if there is none nearby.
+  model::WallTime time_after(off_t offset) {
+    const std::string bytes =
+        os::read_up_to(file_->get(), kProbeBytes, "the log", offset).value_or("");
+    const size_t start = bytes.find('\n') + 1, end = bytes.find('\n', start);
+    const std::optional<Record> record =
+        end == bytes.npos
+            ? std::nullopt
+            : parse_record(std::string_view(bytes).substr(start, end - start), times_);
+    return record ? record->piece.time : model::WallTime();
+  }
+
   // The files that are newer than the open one. All files if none is open, or if it was deleted.
   std::vector<LogFile> next_files() const {
     if (file_ && inode_of(current_log_file(folder_)) == inode_) return {};  // saves a listing
@@ -382,6 +449,7 @@ class Reader {
 
   std::string folder_;
   async::BlockingWork* disk_;
+  const size_t chunk_bytes_;
   // The decompressor for the open file; nullopt if the file isn't compressed. It holds a null
   // pointer if gzdopen() failed, and the file is then skipped.
   std::optional<std::unique_ptr<gzFile_s, int (*)(gzFile)>> unpacked_;
@@ -390,6 +458,7 @@ class Reader {
   uint64_t bytes_read_ = 0;
   std::string rest_;
   Joiner joiner_;
+  TimeParser times_;
   TruncationCheck truncation_;
 };
 
@@ -437,17 +506,15 @@ constexpr auto kNothing = [] {};
 // than they are consumed.
 template <class Take, class Between = decltype(kNothing)>
 asio::awaitable<Result<bool>> drain(Reader& reader, Take take, Between between = kNothing) {
-  std::deque<LogLine> lines;
+  std::vector<LogLine> lines;
   uint64_t end = 0;
   SKEP_CO_TRY_ASSIGN(const bool exists, co_await reader.on_disk(&Reader::begin, &end));
   if (!exists) co_return true;
   bool rotated = false;  // this file no longer grows
   while (true) {
     SKEP_CO_TRY_ASSIGN(const bool more, co_await reader.on_disk(&Reader::read_chunk, &lines));
-    for (LogLine& line : lines) {
-      const bool go_on = co_await take(std::move(line));
-      if (!go_on) co_return false;
-    }
+    const bool go_on = co_await take(lines);
+    if (!go_on) co_return false;
     lines.clear();
     between();
     if (more) {
@@ -484,8 +551,11 @@ asio::awaitable<Result<uint64_t>> find_last(Reader& reader, const std::string& f
       // once the requested `count` lines all lie after the next mark.
       while (marks.size() > 1 && choice.count() - marks[1].lines_before >= count) marks.pop_front();
     };
-    const auto look = [&](const LogLine& line) -> asio::awaitable<bool> {
-      choice.takes(line);
+    bool is_before_since = false;
+    const auto look = [&](std::span<LogLine> lines) -> asio::awaitable<bool> {
+      is_before_since |=
+          query.since && !lines.empty() && lines.front().time < query.since + -kClockSlack;
+      for (const LogLine& line : lines) choice.takes(line);
       co_return true;
     };
     SKEP_CO_TRY_ASSIGN(const bool opened, co_await reader.on_disk(&Reader::open_back, back));
@@ -496,7 +566,8 @@ asio::awaitable<Result<uint64_t>> find_last(Reader& reader, const std::string& f
     for (const LogLine& line : reader.unfinished()) choice.takes(line);
     // Check whether we have found the last `count` lines. Reading may have begun in mid-line, so
     // the first line of stdout and the first of stderr don't count.
-    const bool enough = choice.count() >= kStreams && choice.count() - kStreams >= count;
+    const bool enough =
+        is_before_since || (choice.count() >= kStreams && choice.count() - kStreams >= count);
     if (!enough && (skipped || back + 1 < log_files(folder).size())) {
       if (skipped) bytes *= 8;
       if (!skipped) back = 2 * back + 1;
@@ -542,27 +613,36 @@ std::string current_log_file(const std::string& folder) {
 
 asio::awaitable<Status> read_log(LogSource source, LogQuery query, LogSink sink) {
   if (!query.follow && source.ended()) co_await await_writer_end(source.folder);
-  Reader reader(source);
+  Reader reader(source, query);
   uint64_t passed_over = 0;
   if (query.tail) {
     SKEP_CO_TRY_ASSIGN(passed_over, co_await find_last(reader, source.folder, query, *query.tail));
+  } else if (query.since) {
+    SKEP_CO_TRY(co_await reader.on_disk(&Reader::seek, query.since));
   }
   Choice choice(query, passed_over);
-  const auto give = [&](const LogLine& line) -> asio::awaitable<bool> {
-    if (query.until && line.time > query.until) co_return false;
-    if (!choice.takes(line)) co_return true;
-    // Without `follow`, stop after `tail` lines, even if more were written since they were counted.
-    if (query.tail && !query.follow && choice.count() > *query.tail) co_return false;
-    co_return co_await sink(line);
+  const auto give = [&](std::span<LogLine> lines) -> asio::awaitable<bool> {
+    size_t chosen = 0;
+    bool is_over = false;
+    for (LogLine& line : lines) {
+      is_over = query.until && line.time > query.until;
+      if (!is_over && !choice.takes(line)) continue;
+      // Without `follow`, stop after `tail` lines, even if more were written since they were counted.
+      is_over |= query.tail && !query.follow && choice.count() > *query.tail;
+      if (is_over) break;
+      if (&line != &lines[chosen]) lines[chosen] = std::move(line);
+      ++chosen;
+    }
+    if (chosen == 0) co_return !is_over;
+    const bool wants_more = co_await sink(lines.first(chosen));
+    co_return (wants_more && !is_over);
   };
   Result<bool> read =
       query.follow ? co_await follow(reader, source, query, give) : co_await drain(reader, give);
   if (!read) co_return fail(std::move(read).error());
   if (!*read) co_return Status();
-  for (const LogLine& line : reader.unfinished()) {
-    const bool go_on = co_await give(line);
-    if (!go_on) break;
-  }
+  std::vector<LogLine> rest = reader.unfinished();
+  co_await give(rest);
   co_return Status();
 }
 

@@ -14,7 +14,8 @@
 //
 // For `--tail`, lines are counted first and then read again, to avoid buffering them. Counting
 // starts near the end, and restarts further back if it finds too few. Without `--follow`, the
-// caller gets the log as of the request, plus at most one 16 KiB chunk.
+// caller gets the log as of the request, plus at most one chunk. `--since` searches by halves, which
+// takes the times to be in order, as `--until` does.
 //
 // The log can grow after the container exits, because the writer process lags slightly. A reader
 // therefore waits, for a limited time, until the file has no writer (detected with F_SETLEASE). The
@@ -84,8 +85,6 @@ struct LogSource {
 
 // The path of the current file in a container's log folder: ID-json.log, as in Docker.
 std::string current_log_file(const std::string& folder);
-
-using LogSink = std::function<asio::awaitable<bool>(const LogLine&)>;
 
 // Passes the matching lines to `sink`; none if no file exists. Errors: internal if a read fails.
 asio::awaitable<Status> read_log(LogSource source, LogQuery query, LogSink sink);

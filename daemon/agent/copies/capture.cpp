@@ -26,6 +26,8 @@ constexpr std::chrono::minutes kStallWhilePaused{15};
 constexpr std::chrono::minutes kStallWhileRunning = std::chrono::hours(24);
 // Leaves half a second of the promised ten for resuming the containers.
 constexpr std::chrono::milliseconds kBriefPauseMax{9500};
+// For work that begins by flushing the volume's disk.
+constexpr ArchiveProcess::Patience kAfterFlush{ArchiveProcess::kFlushMax, ArchiveProcess::kStepMax};
 
 }  // namespace
 
@@ -46,6 +48,18 @@ class NodeCopies::Capture final : public VolumeCapture {
     co_await part.process.end();
     warn_on_error(co_await copies_.end_copy(*record));
     parts_.pop_back();
+    co_return found;
+  }
+
+  asio::awaitable<Result<CapturedVolume>> stamp(VolumeCopy copy) override {
+    SKEP_CO_TRY_ASSIGN(CopyRecord* const record,
+                       co_await copies_.begin_copy(copy, kCapturedVolumesMax));
+    Part part(node_.loop, std::move(copy), record);
+    CapturedVolume found;
+    const Status read = co_await async::catching(read_stamp(part, found));
+    co_await part.process.end();
+    warn_on_error(co_await copies_.end_copy(*record));
+    SKEP_CO_TRY(read);
     co_return found;
   }
 
@@ -120,23 +134,38 @@ class NodeCopies::Capture final : public VolumeCapture {
     std::optional<BackupSnapshot> snapshot;
   };
 
-  asio::awaitable<Result<CapturedVolume>> prepare(Part& part) {
+  // Says in `found` what the part's name stands for. Mounts that, and returns its path; "" if it has no files.
+  asio::awaitable<Result<std::string>> mount(Part& part, CapturedVolume& found) {
     using Type = CapturedVolume::Type;
     CopyRecord& record = *part.record;
-    CapturedVolume found;
     if (model::names_a_bind(record.volume)) {
       SKEP_CO_TRY_ASSIGN(const archiver::PathType type,
                          co_await copies_.locate(part.copy, record, archiver::PathType::missing));
       if (type == archiver::PathType::other) found.type = Type::special;
-      if (record.part.empty()) co_return found;
+      if (record.part.empty()) co_return "";
     } else if (!record.of_cluster) {
       const Result<Volume> volume = node_.volumes.find(record.volume);
-      if (!volume) co_return found;
+      if (!volume) co_return "";
       found.settings = {volume->name, volume->driver, volume->options, volume->labels};
     }
     found.type = record.part.empty() || record.part == "." ? Type::folder : Type::file;
-    SKEP_CO_TRY_ASSIGN(const std::string path,
-                       co_await copies_.mount_for(part.copy, record, Access::read));
+    co_return co_await copies_.mount_for(part.copy, record, Access::read);
+  }
+
+  asio::awaitable<Status> read_stamp(Part& part, CapturedVolume& found) {
+    SKEP_CO_TRY_ASSIGN(const std::string path, co_await mount(part, found));
+    if (path.empty()) co_return Status();
+    SKEP_CO_TRY(part.process.start(copies_.command("stamp", *part.record, path)));
+    SKEP_CO_TRY(co_await part.process.send_to(part.copy, archiver::Kind::room, kAfterFlush));
+    found.stamp = part.process.head().bytes;
+    co_return Status();
+  }
+
+  asio::awaitable<Result<CapturedVolume>> prepare(Part& part) {
+    CopyRecord& record = *part.record;
+    CapturedVolume found;
+    SKEP_CO_TRY_ASSIGN(const std::string path, co_await mount(part, found));
+    if (path.empty()) co_return found;
     part.has_snapshots = co_await copies_.try_snapshot(record);
     if (part.has_snapshots) {
       const std::vector<std::string> measure = copies_.command("measure", record, path);
@@ -153,9 +182,7 @@ class NodeCopies::Capture final : public VolumeCapture {
     const std::string spool = part.is_live() ? "" : node_.options.data_dir;
     SKEP_CO_TRY(
         part.process.start({node_.options.archive_program, "capture", path, spool, record.part}));
-    // The first pass begins by flushing the volume's disk.
-    const ArchiveProcess::Patience patience{ArchiveProcess::kFlushMax, ArchiveProcess::kStepMax};
-    SKEP_CO_TRY(co_await part.process.send_to(part.copy, archiver::Kind::room, patience));
+    SKEP_CO_TRY(co_await part.process.send_to(part.copy, archiver::Kind::room, kAfterFlush));
     found.bytes = part.process.head().bytes;
     found.is_staged = part.is_staged = part.process.head().has_data;
     part.is_ready = true;

@@ -173,8 +173,7 @@ class NodeContainers final : public Containers {
     co_return row->exit_code;
   }
 
-  asio::awaitable<Status> logs(std::string id, LogQuery query,
-                               std::function<asio::awaitable<bool>(const LogLine&)> sink) override {
+  asio::awaitable<Status> logs(std::string id, LogQuery query, LogSink sink) override {
     SKEP_CO_TRY_ASSIGN(const std::shared_ptr<const Container> row, node_.table.find(id));
     const std::string full = row->id;
     LogSource source;

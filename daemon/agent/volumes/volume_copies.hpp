@@ -80,6 +80,7 @@ struct CapturedVolume {
   bool is_staged =
       false;  // a staging copy or a snapshot has its files, so the pause needn't last for the upload
   VolumeSpec settings{};  // empty for a bind
+  uint64_t stamp = 0;     // from VolumeCapture::stamp()
 };
 
 // Reads several volumes as they were at one moment. Call add() for each volume, then take(), then
@@ -92,6 +93,9 @@ class VolumeCapture {
   // its containers run. Uses the volume's name, the lease and the output callbacks of `copy`, here
   // and later. A name that is missing or special isn't added. Errors: as VolumeCopies::run().
   virtual boost::asio::awaitable<Result<CapturedVolume>> add(VolumeCopy copy) = 0;
+  // Finds a stamp of the volume's files, which any later change of them changes; 0 if there is none. Neither adds the
+  // volume, nor stops anything. May be called at any time, for a volume that wasn't added. Errors: those of add().
+  virtual boost::asio::awaitable<Result<CapturedVolume>> stamp(VolumeCopy copy) = 0;
   // Pauses or stops the containers, and completes the staging copies. Returns true if those have all
   // files; the containers then run again. Otherwise they wait until all volumes are sent. If one volume
   // has `pause_briefly`, its limit holds for all, here and in send().

@@ -27,12 +27,15 @@ Result<StreamRules> attach_rules(const Request& request, const agent::Container&
   return rules;
 }
 
-asio::awaitable<bool> send_logged_line(bool raw, const agent::LogLine& line, Exchange& exchange) {
-  if (raw) return exchange.write_raw(line.text);
-  const std::string_view text = line.text;
+asio::awaitable<bool> send_logged_lines(bool raw, std::span<agent::LogLine> lines,
+                                        Exchange& exchange) {
   std::string frames;
-  for (size_t at = 0; at < text.size(); at += kLoggedFrameBytesMax)
-    frames += framed(line.is_stderr, text.substr(at, kLoggedFrameBytesMax));
+  for (const agent::LogLine& line : lines) {
+    const std::string_view text = line.text;
+    if (raw) frames += text;
+    for (size_t at = 0; !raw && at < text.size(); at += kLoggedFrameBytesMax)
+      frames += framed(line.is_stderr, text.substr(at, kLoggedFrameBytesMax));
+  }
   return exchange.write_raw(std::move(frames));
 }
 
@@ -45,8 +48,8 @@ asio::awaitable<Status> send_past_output(Context& context, const std::string& id
   query.err = rules.err;
   query.until = context.options.now();
   return context.containers.logs(id, query,
-                                 [raw = rules.raw, &exchange](const agent::LogLine& line) {
-                                   return send_logged_line(raw, line, exchange);
+                                 [raw = rules.raw, &exchange](std::span<agent::LogLine> lines) {
+                                   return send_logged_lines(raw, lines, exchange);
                                  });
 }
 

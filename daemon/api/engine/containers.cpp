@@ -165,9 +165,15 @@ Answer inspect_container(Context& context, const Request& request, Exchange&) {
 asio::awaitable<void> send_logs(Context& context, const std::string& id,
                                 const agent::LogQuery& query, LogFormat format,
                                 Exchange& exchange) {
-  const auto sink = [&exchange, format](const agent::LogLine& line) -> asio::awaitable<bool> {
-    const std::string prefix = line.begins ? format.prefix(line.time, log_details(line.attrs)) : "";
-    return exchange.write(format.bytes(line.is_stderr, prefix + line.text));
+  const auto sink = [&exchange, format](std::span<agent::LogLine> lines) -> asio::awaitable<bool> {
+    std::string bytes;
+    const bool has_prefix = format.with_time || format.with_details;
+    for (const agent::LogLine& line : lines)
+      format.append(
+          bytes, line.is_stderr,
+          has_prefix && line.begins ? format.prefix(line.time, log_details(line.attrs)) : "",
+          line.text);
+    return exchange.write(std::move(bytes));
   };
   const Status read = co_await context.containers.logs(id, query, sink);
   if (!read) co_await exchange.write(format.failure(read.error().message));

@@ -146,12 +146,22 @@ std::string_view path_and_query(std::string_view target);
 inline constexpr char kMultiplexed[] = "application/vnd.docker.multiplexed-stream";
 inline constexpr char kRawStream[] = "application/vnd.docker.raw-stream";
 
+inline void append_frame_header(std::string& frames, bool is_stderr, size_t size) {
+  const char header[] = {is_stderr ? '\2' : '\1',
+                         0,
+                         0,
+                         0,
+                         static_cast<char>(size >> 24),
+                         static_cast<char>(size >> 16),
+                         static_cast<char>(size >> 8),
+                         static_cast<char>(size)};
+  frames.append(header, sizeof header);
+}
 inline std::string framed(bool is_stderr, std::string_view bytes) {
-  const size_t size = bytes.size();
-  std::string frame(8, '\0');
-  frame[0] = is_stderr ? 2 : 1;
-  for (int i = 0; i < 4; ++i) frame[4 + i] = static_cast<char>((size >> (24 - 8 * i)) & 0xff);
-  return frame.append(bytes);
+  std::string frame;
+  append_frame_header(frame, is_stderr, bytes.size());
+  frame += bytes;
+  return frame;
 }
 
 // Builds a frame for stream 3, which carries daemon errors. The client prints `message` and fails.

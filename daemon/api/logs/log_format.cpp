@@ -68,8 +68,10 @@ std::string LogFormat::prefix(model::WallTime time, const std::string& details) 
   return text;
 }
 
-std::string LogFormat::bytes(bool is_stderr, const std::string& text) const {
-  return tty ? text : framed(is_stderr, text);
+void LogFormat::append(std::string& bytes, bool is_stderr, std::string_view prefix,
+                       std::string_view text) const {
+  if (!tty) append_frame_header(bytes, is_stderr, prefix.size() + text.size());
+  bytes.append(prefix).append(text);
 }
 
 std::string LogFormat::failure(const std::string& message) const {

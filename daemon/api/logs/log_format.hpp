@@ -27,8 +27,9 @@ struct LogFormat {
   // The start of a line: the time and `details`, if the client asked for them, each followed by a
   // space.
   std::string prefix(model::WallTime time, const std::string& details) const;
-  // Adds Docker's stdout/stderr frame header to `text`, unless the container has a terminal.
-  std::string bytes(bool is_stderr, const std::string& text) const;
+  // Appends a line to `bytes`, in Docker's stdout/stderr frame unless the container has a terminal.
+  void append(std::string& bytes, bool is_stderr, std::string_view prefix,
+              std::string_view text) const;
   // Returns the bytes that end a log stream with an error. Docker's CLI prints `message` and fails.
   // If the container has a terminal, there is no framing, and the error looks like a log line.
   std::string failure(const std::string& message) const;

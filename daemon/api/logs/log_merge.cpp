@@ -32,12 +32,11 @@ bool LogMerge::Queue::is_full() const {
   return bytes_ > std::min(kLogQueueBytesMax, kLogQueuesBytesMax / merge_.queues_.size());
 }
 
-asio::awaitable<void> LogMerge::Queue::push(TaskLine line) {
+asio::awaitable<void> LogMerge::Queue::await_room() {
   while (is_full()) co_await emptied_.changed();
-  append(std::move(line));
 }
 
-void LogMerge::Queue::append(TaskLine line) {
+void LogMerge::Queue::push(TaskLine&& line) {
   if (lines_.empty()) merge_.filled_.notify();
   bytes_ += queued_bytes(line);
   lines_.push_back(std::move(line));
@@ -47,18 +46,18 @@ void LogMerge::Queue::go_live() {
   if (!std::exchange(live_, true)) merge_.filled_.notify();
 }
 
-void LogMerge::add(model::TaskId task, model::NodeId node, Source source) {
+void LogMerge::add(TaskLine origin, Source source) {
   Queue& queue = queues_.emplace_back(*this);
   queue.live_ = history_ended_;
-  TaskLine problem{.kind = TaskLine::Kind::problem, .task = task, .node = node};
-  sources_.start(run_source(queue, std::move(problem), std::move(source)));
+  origin.kind = TaskLine::Kind::problem;
+  sources_.start(run_source(queue, std::move(origin), std::move(source)));
 }
 
 asio::awaitable<void> LogMerge::run_source(Queue& queue, TaskLine problem, Source source) {
   const Status outcome = co_await async::catching(source(queue));
   if (!outcome) {
     problem.text = outcome.error().message;
-    queue.append(std::move(problem));
+    queue.push(std::move(problem));
   }
   queue.ended_ = true;
   filled_.notify();
@@ -80,8 +79,9 @@ std::optional<TaskLine> LogMerge::take() {
   }
   TaskLine line = std::move(oldest->lines_.front());
   oldest->lines_.pop_front();
+  const bool was_full = oldest->is_full();
   oldest->bytes_ -= queued_bytes(line);
-  oldest->emptied_.notify();
+  if (was_full || oldest->lines_.empty()) oldest->emptied_.notify();
   return line;
 }
 
@@ -96,7 +96,7 @@ asio::awaitable<void> LogMerge::pump(LogFeed& feed, Exchange& exchange) {
       std::optional<TaskLine> line;
       for (size_t taken = 0; taken < kLogBatchBytesMax && (line = take()).has_value();) {
         taken += queued_bytes(*line);
-        feed.print(std::move(*line), &bytes);
+        feed.print(*line, &bytes);
       }
       if (!bytes.empty()) {
         const bool is_there = co_await exchange.write(std::move(bytes));

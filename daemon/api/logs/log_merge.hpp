@@ -38,7 +38,7 @@ class LogFeed {
   virtual asio::awaitable<bool> add_sources(LogMerge& merge) = 0;
   // Formats `line` and appends it to `bytes`. Also called once where the existing log ends and live
   // output begins; `line` is then a marker of Kind::history_end, without a timestamp.
-  virtual void print(TaskLine line, std::string* bytes) = 0;
+  virtual void print(TaskLine& line, std::string* bytes) = 0;
   // Returns the bytes to send after the last log line, such as an error message.
   virtual std::string ending() = 0;
 };
@@ -49,15 +49,15 @@ class LogMerge {
   class Queue {
    public:
     explicit Queue(LogMerge& merge) : emptied_(merge.loop_), merge_(merge) {}
-    // Adds a line, waiting while the queue is full. The queues of all log sources share one memory
-    // limit, so each holds less as sources are added.
-    asio::awaitable<void> push(TaskLine line);
+    // The queues of all log sources share one memory limit, so each holds less as sources are added.
+    bool is_full() const;
+    asio::awaitable<void> await_room();
+    // Requires: the queue isn't full. Asking first spares most lines the cost of a coroutine.
+    void push(TaskLine&& line);
     void go_live();
 
    private:
     friend class LogMerge;
-    bool is_full() const;
-    void append(TaskLine line);
 
     std::deque<TaskLine> lines_;
     size_t bytes_ = 0;
@@ -74,9 +74,9 @@ class LogMerge {
   static asio::awaitable<void> send(LogFeed& feed, Exchange& exchange);
 
   // Starts reading the log `source`. If reading fails, the error is queued as a line of
-  // Kind::problem for `task` and `node`. If the merge is already following live output, the other
+  // Kind::problem with the ids in `origin`. If the merge is already following live output, the other
   // sources don't wait for this one, so its older lines may appear out of time order.
-  void add(model::TaskId task, model::NodeId node, Source source);
+  void add(TaskLine origin, Source source);
 
  private:
   explicit LogMerge(const asio::any_io_executor& loop)

@@ -27,17 +27,16 @@ constexpr std::chrono::seconds kLoggerLagMax{10};
 
 // Returns a sink that passes a task's lines to `queue`, if they have the text `grep`.
 auto line_sink(LogMerge::Queue& queue, model::TaskId task, std::string grep, model::Labels more) {
-  return [&queue, task, grep, more](const agent::LogLine& read) -> asio::awaitable<bool> {
-    if (!grep.empty() && model::lower_case(read.text).find(grep) == std::string::npos)
-      co_return true;
-    TaskLine line;
-    line.kind = read.is_stderr ? TaskLine::Kind::err : TaskLine::Kind::out;
-    line.time = std::max(read.time, model::WallTime());
-    line.task = task;
-    line.text = read.text;
-    line.details = log_details(read.attrs);
-    if (!more.empty()) model::append_item(line.details, ",", log_details(more));
-    co_await queue.push(std::move(line));
+  return [&queue, task, grep, more](std::span<agent::LogLine> lines) -> asio::awaitable<bool> {
+    for (agent::LogLine& read : lines) {
+      if (!grep.empty() && model::lower_case(read.text).find(grep) == std::string::npos) continue;
+      TaskLine line{read.is_stderr ? TaskLine::Kind::err : TaskLine::Kind::out,
+                    std::max(read.time, model::WallTime()), task, std::move(read.text)};
+      if (!read.attrs.empty()) line.details = log_details(read.attrs);
+      if (!more.empty()) model::append_item(line.details, ",", log_details(more));
+      if (queue.is_full()) co_await queue.await_room();
+      queue.push(std::move(line));
+    }
     co_return true;
   };
 }
@@ -85,23 +84,26 @@ class NodeLogFeed final : public LogFeed {
 
   asio::awaitable<bool> add_sources(LogMerge& merge) override {
     if (std::exchange(begun_, true) && !query_.follow) co_return false;
+    const auto is_own = [this](const ContainerRow& one) {
+      return task_label(*one, "service.id") == service_;
+    };
+    query_.readers = std::max<size_t>(
+        1, former_.size() + static_cast<size_t>(std::ranges::count_if(containers_.list(), is_own)));
     for (const auto& entry : std::exchange(former_, {})) {
-      merge.add(entry.second.front().task, model::NodeId(),
+      merge.add({.task = entry.second.front().task},
                 [this, logs = entry.second, query = query_](LogMerge::Queue& queue) {
                   return read_former_lines(containers_, logs, query, queue);
                 });
     }
     std::set<std::string> present;
     for (const ContainerRow& container : containers_.list()) {
-      if (task_label(*container, "service.id") != service_ ||
-          !model::may_manage(principal_, container->name))
-        continue;
+      if (!is_own(container) || !model::may_manage(principal_, container->name)) continue;
       const std::string id = task_label(*container, "task.id");
       const std::optional<model::TaskId> task = model::TaskId::parse(id);
       if (!task || (!task_.empty() && id != task_)) continue;
       present.insert(container->id);
       if (known_.contains(container->id) || ended_before(*container, query_.since)) continue;
-      merge.add(*task, model::NodeId(),
+      merge.add({.task = *task},
                 [this, container, of = *task, query = query_](LogMerge::Queue& queue) {
                   return read_task_lines(containers_, container, of, query, queue);
                 });
@@ -111,7 +113,7 @@ class NodeLogFeed final : public LogFeed {
     co_return false;
   }
 
-  void print(TaskLine line, std::string* bytes) override {
+  void print(TaskLine& line, std::string* bytes) override {
     if (line.kind == TaskLine::Kind::history_end) line.time = asked_at_;
     encode_task_line(line, bytes);
   }

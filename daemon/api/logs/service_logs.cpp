@@ -1,6 +1,9 @@
 // Serves `docker service logs` for a service or a task. The manager sends one request to each node
 // that has any of the tasks (node_logs.cpp), and merges the responses by time.
 //
+// GET /skep/v1/task-logs serves `skep`. It merges the logs of each service or task that a parameter `of` names, always
+// in frames. `origin` is names, ids or none, and `id-digits` says how much of a task's id that shows.
+//
 // A node that can't answer doesn't delay the others. It is reported in an error at the end of the
 // stream or, with `follow`, in an extra log line. With `follow` the manager also polls the store:
 // it connects to nodes that get a new task, and reconnects to lost nodes, resuming after their last
@@ -17,6 +20,7 @@
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/this_coro.hpp>
 #include <boost/asio/use_awaitable.hpp>
+#include <list>
 #include <map>
 #include <utility>
 
@@ -26,6 +30,7 @@
 #include "core/rules/system_objects.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/lookup.hpp"
+#include "daemon/api/logs/line_origins.hpp"
 #include "daemon/api/logs/log_format.hpp"
 #include "daemon/api/logs/log_merge.hpp"
 #include "daemon/api/remote/node_client.hpp"
@@ -121,21 +126,21 @@ asio::awaitable<Result<std::optional<std::string>>> read_old_lines(model::NodeId
   co_return fail(ErrorKind::unavailable, "node " + node.str() + ": no line within 5 minutes");
 }
 
-class ServiceLogFeed final : public LogFeed {
+// The sources of one subject.
+class SubjectFeed {
  public:
-  ServiceLogFeed(Context& context, const Request& request, LogSubject subject,
-                 agent::LogQuery query, LogFormat format)
+  // `problems` gets a sentence for each log that is missing.
+  SubjectFeed(Context& context, const Request& request, LogSubject subject, agent::LogQuery query,
+              std::string& problems)
       : context_(context),
         request_(request),
         subject_(subject),
         query_(std::move(query)),
-        format_(format) {}
+        problems_(problems) {}
 
-  asio::awaitable<bool> add_sources(LogMerge& merge) override;
-  void print(TaskLine line, std::string* bytes) override;
-  std::string ending() override {
-    return problems_.empty() ? "" : format_.failure("the logs are incomplete: " + problems_);
-  }
+  asio::awaitable<bool> add_sources(LogMerge& merge);
+  // Prepares a line for the client. Returns false if it is to be left out.
+  bool amend(TaskLine& line);
   // Finds the nodes that may have the requested logs. Call it before streaming begins.
   asio::awaitable<Status> survey();
   Status may_ask() const {
@@ -162,17 +167,16 @@ class ServiceLogFeed final : public LogFeed {
   const Request& request_;
   const LogSubject subject_;
   agent::LogQuery query_;  // for the next new node
-  const LogFormat format_;
   LogSurvey survey_;
   std::optional<model::Redactor> secrets_;
   std::map<model::NodeId, NodeProgress> nodes_;
   size_t spare_window_bytes_ = 2 * transport::Tunnel::kWindowBytes;
   bool begun_ = false;
   bool has_outgrown_ = false;  // the tasks are on more nodes than may be asked
-  std::string problems_;
+  std::string& problems_;
 };
 
-asio::awaitable<Status> ServiceLogFeed::survey() {
+asio::awaitable<Status> SubjectFeed::survey() {
   LargeRead read = co_await LargeRead::begin(context_);
   SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
   LogSurvey found;
@@ -186,7 +190,7 @@ asio::awaitable<Status> ServiceLogFeed::survey() {
   co_return Status();
 }
 
-asio::awaitable<bool> ServiceLogFeed::add_sources(LogMerge& merge) {
+asio::awaitable<bool> SubjectFeed::add_sources(LogMerge& merge) {
   const bool is_first = !std::exchange(begun_, true);
   if (!is_first && !query_.follow) co_return false;
   if (!is_first) {
@@ -201,7 +205,8 @@ asio::awaitable<bool> ServiceLogFeed::add_sources(LogMerge& merge) {
     // once, and keep reading from the nodes that are already connected.
     if (!std::exchange(has_outgrown_, true)) {
       const auto& [node, tasks] = *survey_.nodes.begin();
-      merge.add(tasks.any, node, [allowed](LogMerge::Queue&) { return failed_source(allowed); });
+      merge.add({.task = tasks.any, .node = node, .service = subject_.service},
+                [allowed](LogMerge::Queue&) { return failed_source(allowed); });
     }
     co_return true;
   }
@@ -224,7 +229,7 @@ asio::awaitable<bool> ServiceLogFeed::add_sources(LogMerge& merge) {
     // Ask the node to follow its logs only if one of the tasks is running on it. Following a
     // container that never started would never end.
     progress.query.follow = query_.follow && tasks.some_run;
-    merge.add(tasks.any, node,
+    merge.add({.task = tasks.any, .node = node, .service = subject_.service},
               [this, asked = node](LogMerge::Queue& queue) { return ask(asked, queue); });
   }
   query_.tail.reset();  // `tail` doesn't apply to tasks that start later
@@ -232,7 +237,7 @@ asio::awaitable<bool> ServiceLogFeed::add_sources(LogMerge& merge) {
 }
 
 // Reads one node's lines into `queue`. Returns an error only once for each outage of the node.
-asio::awaitable<Status> ServiceLogFeed::ask(model::NodeId node, LogMerge::Queue& queue) {
+asio::awaitable<Status> SubjectFeed::ask(model::NodeId node, LogMerge::Queue& queue) {
   const Status outcome = co_await async::catching(receive(node, queue));
   NodeProgress& progress = nodes_.at(node);
   progress.is_asked = false;
@@ -244,7 +249,7 @@ asio::awaitable<Status> ServiceLogFeed::ask(model::NodeId node, LogMerge::Queue&
   co_return outcome;
 }
 
-asio::awaitable<Status> ServiceLogFeed::receive(model::NodeId node, LogMerge::Queue& queue) {
+asio::awaitable<Status> SubjectFeed::receive(model::NodeId node, LogMerge::Queue& queue) {
   NodeProgress& progress = nodes_.at(node);
   co_await wait_to_ask(base::mono_time(), progress.turn);
   NodeRequest wish;
@@ -257,6 +262,7 @@ asio::awaitable<Status> ServiceLogFeed::receive(model::NodeId node, LogMerge::Qu
   SKEP_CO_TRY(co_await reply->check());
   TaskLineDecoder decoder;
   bool is_live = false;
+  model::TaskId last_shown;  // of this piece, which spares most lines a look into the store
   while (true) {
     Result<std::optional<TaskLine>> next = decoder.next();
     if (!next) co_return fail(next.error().within("node " + node.str()));
@@ -265,10 +271,12 @@ asio::awaitable<Status> ServiceLogFeed::receive(model::NodeId node, LogMerge::Qu
       SKEP_CO_TRY_ASSIGN(const std::optional<std::string> piece, co_await std::move(reading));
       if (!piece) co_return Status();
       decoder.feed(*piece);
+      last_shown = {};
       continue;
     }
     TaskLine& line = **next;
     line.node = node;
+    line.service = subject_.service;
     progress.query.since = std::max(progress.query.since, line.time + model::Nanoseconds(1));
     if (line.kind == TaskLine::Kind::history_end) {
       progress.query.tail.reset();
@@ -276,8 +284,10 @@ asio::awaitable<Status> ServiceLogFeed::receive(model::NodeId node, LogMerge::Qu
       progress.is_named = false;
       is_live = true;
       queue.go_live();
-    } else if (may_show(line, is_live)) {
-      co_await queue.push(std::move(line));
+    } else if ((line.task == last_shown && last_shown) || may_show(line, is_live)) {
+      last_shown = line.task;
+      if (queue.is_full()) co_await queue.await_room();
+      queue.push(std::move(line));
     }
   }
 }
@@ -287,7 +297,7 @@ asio::awaitable<Status> ServiceLogFeed::receive(model::NodeId node, LogMerge::Qu
 // dropped, because Docker's CLI fails on a line whose task it can't inspect. Live output is an
 // exception: its task may be so new that this manager hasn't heard of it yet. So are the former tasks
 // that skep's own clients ask for, from a node that has had some.
-bool ServiceLogFeed::may_show(const TaskLine& line, bool is_live) const {
+bool SubjectFeed::may_show(const TaskLine& line, bool is_live) const {
   const store::View* store = context_.control.store();
   const store::Row<model::Task> task = store ? store->task(line.task) : nullptr;
   if (task) return task->node == line.node && task->service == subject_.service;
@@ -295,7 +305,7 @@ bool ServiceLogFeed::may_show(const TaskLine& line, bool is_live) const {
   return is_live || !store || (asked != survey_.nodes.end() && asked->second.has_former);
 }
 
-void ServiceLogFeed::note_problem(const std::string& text) {
+void SubjectFeed::note_problem(const std::string& text) {
   if (problems_.size() >= kLogProblemsBytesMax) return;
   model::append_item(problems_, "; ", text);
   if (problems_.size() < kLogProblemsBytesMax) return;
@@ -303,11 +313,13 @@ void ServiceLogFeed::note_problem(const std::string& text) {
   problems_ += " ...";
 }
 
-void ServiceLogFeed::print(TaskLine line, std::string* bytes) {
-  if (line.kind == TaskLine::Kind::history_end) return;
+bool SubjectFeed::amend(TaskLine& line) {
   if (line.kind == TaskLine::Kind::problem) {
     const std::string text = model::printable(line.text);
-    if (!query_.follow) return note_problem(text);
+    if (!query_.follow) {
+      note_problem(text);
+      return false;
+    }
     line.time = context_.options.now();
     line.text = "skep: the logs are incomplete: " + text;
   }
@@ -315,59 +327,130 @@ void ServiceLogFeed::print(TaskLine line, std::string* bytes) {
   // Add a newline if the text lacks one. Otherwise another task's output could continue the same
   // line, but Docker's CLI needs each task's prefix at the start of a line.
   if (!line.text.ends_with('\n')) line.text += '\n';
-  if (format_.with_details) {
-    if (!line.details.empty()) line.details += ',';
-    line.details += "com.docker.swarm.node.id=" + line.node.str() +
-                    ",com.docker.swarm.service.id=" + subject_.service.str() +
-                    ",com.docker.swarm.task.id=" + line.task.str();
+  return true;
+}
+
+class ServiceLogFeed final : public LogFeed {
+ public:
+  ServiceLogFeed(Context& context, const Request& request, LogFormat format,
+                 LineOrigins::Style style)
+      : context_(context), request_(request), format_(format), origins_(style) {}
+
+  // Each subject must be of another service.
+  Answer send(std::vector<LogSubject> subjects, Exchange& exchange) {
+    SKEP_CO_TRY_ASSIGN(const agent::LogQuery query,
+                       parse_log_query(request_, context_.options.now()));
+    if (query.follow && query.until)
+      co_return fail(ErrorKind::invalid, "the logs of tasks can't be followed until a time");
+    for (const LogSubject& subject : subjects) {
+      SubjectFeed& feed =
+          feeds_.try_emplace(subject.service, context_, request_, subject, query, problems_)
+              .first->second;
+      SKEP_CO_TRY(co_await feed.survey());
+      SKEP_CO_TRY(feed.may_ask());
+    }
+    const bool begun = co_await exchange.begin_stream(200, format_.content_type());
+    if (begun) co_await LogMerge::send(*this, exchange);
+    co_return Response::sent();
   }
-  *bytes += format_.bytes(line.kind != TaskLine::Kind::out,
-                          format_.prefix(line.time, line.details) + line.text);
-}
 
-// Streams the logs of a service or task. The TTY setting in `spec` decides whether the output is
-// framed, even for older tasks with another setting, because clients decide by `spec` too.
-Answer send_cluster_logs(Context& context, const Request& request, Exchange& exchange,
-                         LogSubject subject, store::Row<model::ServiceSpec> spec) {
-  if (!spec) co_return fail(ErrorKind::internal, "the service's spec is missing");
-  SKEP_CO_TRY(model::may_manage(request.principal, spec->name));
-  SKEP_CO_TRY_ASSIGN(agent::LogQuery query, parse_log_query(request, context.options.now()));
-  if (query.follow && query.until) {
-    co_return fail(ErrorKind::invalid, "the logs of tasks can't be followed until a time");
+  asio::awaitable<bool> add_sources(LogMerge& merge) override {
+    bool may_grow = false;
+    for (auto& feed : feeds_) may_grow |= co_await feed.second.add_sources(merge);
+    co_return may_grow;
   }
-  const LogFormat format(request, spec->task.container);
-  ServiceLogFeed feed(context, request, subject, std::move(query), format);
-  SKEP_CO_TRY(co_await feed.survey());
-  SKEP_CO_TRY(feed.may_ask());
-  const bool begun = co_await exchange.begin_stream(200, format.content_type());
-  if (begun) co_await LogMerge::send(feed, exchange);
-  co_return Response::sent();
+  void print(TaskLine& line, std::string* bytes) override {
+    if (line.kind != TaskLine::Kind::history_end && feeds_.at(line.service).amend(line))
+      format_.append(*bytes, line.kind != TaskLine::Kind::out,
+                     origins_.prefix(context_.control.store(), format_, line), line.text);
+  }
+  std::string ending() override {
+    return problems_.empty() ? "" : format_.failure("the logs are incomplete: " + problems_);
+  }
+
+ private:
+  Context& context_;
+  const Request& request_;
+  const LogFormat format_;
+  LineOrigins origins_;
+  std::string problems_;
+  std::map<model::ServiceId, SubjectFeed> feeds_;
+};
+
+// A subject, and the spec that it has.
+using FoundSubject = std::pair<LogSubject, store::Row<model::ServiceSpec>>;
+
+Result<FoundSubject> if_readable(const Request& request, LogSubject subject,
+                                 store::Row<model::ServiceSpec> spec) {
+  if (!spec) return fail(ErrorKind::internal, "the service's spec is missing");
+  SKEP_TRY(model::may_manage(request.principal, spec->name));
+  return FoundSubject(subject, std::move(spec));
 }
 
-Answer send_service_logs(Context& context, const Request& request, Exchange& exchange) {
-  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
-  SKEP_CO_TRY_ASSIGN(const store::Row<model::Service> service,
-                     find_service(*store, request.parameter("id")));
-  const LogSubject subject{service->id, model::TaskId(), request.query_flag("former")};
-  co_return co_await send_cluster_logs(context, request, exchange, subject,
-                                       store->spec_of(*service));
+Result<FoundSubject> service_subject(const store::View& store, const Request& request,
+                                     const std::string& name) {
+  SKEP_TRY_ASSIGN(const store::Row<model::Service> service, find_service(store, name));
+  return if_readable(request, {service->id, model::TaskId(), request.query_flag("former")},
+                     store.spec_of(*service));
 }
 
-Answer send_task_logs(Context& context, const Request& request, Exchange& exchange) {
-  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
-  SKEP_CO_TRY_ASSIGN(const store::Row<model::Task> task,
-                     find_task(*store, request.parameter("id")));
+Result<FoundSubject> task_subject(const store::View& store, const Request& request,
+                                  const std::string& name) {
+  SKEP_TRY_ASSIGN(const store::Row<model::Task> task, find_task(store, name));
   // The role `read` could check guesses of a secret, by having the program log them.
   const bool hides = request.query_flag("hide-secrets") && request.principal.role != Role::read;
-  const LogSubject subject{.service = task->service, .task = task->id, .hides_secrets = hides};
-  co_return co_await send_cluster_logs(context, request, exchange, subject, store->spec_of(*task));
+  return if_readable(request, {.service = task->service, .task = task->id, .hides_secrets = hides},
+                     store.spec_of(*task));
+}
+
+// The TTY setting in the subject's spec decides whether the output is framed, even for older tasks with another
+// setting, because Docker's clients decide by that spec too.
+template <auto kFind>
+Answer send_docker_logs(Context& context, const Request& request, Exchange& exchange) {
+  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
+  SKEP_CO_TRY_ASSIGN(const FoundSubject found, kFind(*store, request, request.parameter("id")));
+  const LogFormat format(request, found.second->task.container);
+  ServiceLogFeed feed(context, request, format, {});
+  std::vector<LogSubject> subjects = {found.first};
+  co_return co_await feed.send(std::move(subjects), exchange);
+}
+
+Answer send_named_logs(Context& context, const Request& request, Exchange& exchange) {
+  using Kind = LineOrigins::Style::Kind;
+  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
+  std::vector<LogSubject> subjects;
+  for (const std::string& name : request.query_values("of")) {
+    Result<FoundSubject> found = service_subject(*store, request, name);
+    if (!found && found.error().kind == ErrorKind::not_found)
+      found = task_subject(*store, request, name);
+    if (!found && found.error().kind == ErrorKind::not_found)
+      co_return fail(ErrorKind::not_found,
+                     "no such task or service: " + name + "; see `skep service ls`");
+    SKEP_CO_TRY(found);
+    if (std::ranges::count(subjects, found->first.service, &LogSubject::service) > 0)
+      co_return fail(ErrorKind::invalid,
+                     "query of: name each service, or one of its tasks, only once");
+    subjects.push_back(found->first);
+  }
+  const std::string_view origin = request.query_value("origin");
+  if (!model::is_among(origin, "names ids none"))
+    co_return fail(ErrorKind::invalid, "query origin: expected names, ids or none");
+  const LineOrigins::Style style{
+      origin == "names" ? Kind::names
+      : origin == "ids" ? Kind::ids
+                        : Kind::none,
+      model::parse_number<size_t>(request.query_value("id-digits")).value_or(0)};
+  const LogFormat format(request, model::ContainerSpec());
+  ServiceLogFeed feed(context, request, format, style);
+  co_return co_await feed.send(std::move(subjects), exchange);
 }
 
 }  // namespace
 
 const Routes kServiceLogRoutes = {
-    {"GET", "/services/{id}/logs", &send_service_logs, kStackRead, Fresh::required},
-    {"GET", "/tasks/{id}/logs", &send_task_logs, kStackRead, Fresh::required},
+    {"GET", "/services/{id}/logs", &send_docker_logs<service_subject>, kStackRead, Fresh::required},
+    {"GET", "/tasks/{id}/logs", &send_docker_logs<task_subject>, kStackRead, Fresh::required},
+    {"GET", "/skep/v1/task-logs", &send_named_logs, kStackRead, Fresh::required},
 };
 
 }  // namespace skep::api

@@ -30,7 +30,9 @@ struct TaskLine {
   model::TaskId task;
   std::string text;
   std::string details;  // from log_details()
-  model::NodeId node;   // not sent: the manager fills it in
+  // These aren't sent: the manager fills them in.
+  model::NodeId node;
+  model::ServiceId service;
   bool operator==(const TaskLine&) const = default;
 };
 

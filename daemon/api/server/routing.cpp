@@ -163,12 +163,15 @@ asio::awaitable<Response> response_of(const Route& route, Context& context, cons
         co_await forward_request(route, context, request, exchange);
     if (!forwarded) co_return error_response(forwarded.error());
     if (*forwarded) co_return std::move(**forwarded);
+    bool is_stale = route.fresh == Fresh::preferred && context.control.store();
     if (waits_for_leader(route, context.control)) {
       const Status fresh = co_await context.control.fresh();
       if (!fresh && route.fresh == Fresh::required) {
         co_return error_response(fresh.error());
       }
+      is_stale = !fresh;
     }
+    if (is_stale && route.method == "GET") exchange.set_header("Skep-Stale", "1");
     if (request.principal.role != Role::admin)
       co_await wait_for_role_lock(context, request.principal.role);
     Result<Response> response = co_await route.handler(context, request, exchange);

@@ -1,11 +1,12 @@
 // skep's own endpoints for the images that the managers store.
 //
 //   GET    /skep/v1/images?stack=        [{"Name", "Digest", "Size", "Platforms", "PushedAt",
-//                                          "Replaced", "Stack", "Copies", "Managers"}..]
+//                                          "Replaced", "Stack", "Copies", "Managers", "Manifests"}..]
 //   POST   /skep/v1/images/NAME?load=&append=&stack=    {"Name", "Digest", "Warning"}
 //   DELETE /skep/v1/images/NAME?force=
 //   GET    /skep/v1/blobs                [DIGEST..], of the user's images on this manager
 //   POST   /skep/v1/blobs/DIGEST         keeps the body for an hour
+//   GET    /skep/v1/blobs/DIGEST?image=&stack=          a manifest or a config of the image with that digest
 //
 // POST pushes this node's image NAME to the managers. With `load`, the image comes from an archive
 // in the request's body instead. With `append`, NAME keeps the platforms that it has.
@@ -16,8 +17,11 @@
 //
 // To send only what has changed, a client posts the blobs that aren't listed, and then posts NAME
 // with `manifest=ARCHITECTURE,DIGEST,BYTES` for each platform. A missing blob is the error 404.
+// With `image`, `stack` and `base`, a blob is put together from its parameters `part`: each is OFFSET,BYTES of the
+// blob `base` of that image, or BYTES of the body.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
+#include <deque>
 #include <map>
 #include <nlohmann/json.hpp>
 
@@ -40,6 +44,7 @@ namespace skep::api {
 namespace {
 
 constexpr size_t kUploadsKeptMax = 1024;  // digests for each user; an image has up to 130
+constexpr size_t kDocumentBytesMax = 4 << 20;
 
 // The owner of what this request's user uploads for the stack in the query.
 std::string owner_of_upload(const Request& request) {
@@ -64,6 +69,7 @@ Answer list_stored_images(Context& context, const Request& request, Exchange&) {
     row["Replaced"] = image.replaced;
     row["Copies"] = copies.by_digest[image.digest];
     row["Managers"] = copies.managers;
+    for (const model::PlatformManifest& one : image.platforms) row["Manifests"] += one.digest;
   }
   co_return Response::json(json_text(list));
 }
@@ -125,9 +131,93 @@ Answer list_stored_blobs(Context& context, const Request&, Exchange&) {
   co_return Response::json(json_text(nlohmann::json(blobs)));
 }
 
-asio::awaitable<Result<std::optional<std::string>>> read_and_hash(Exchange& exchange,
+// The query's `image`, if the user could have pushed that.
+Result<std::string> own_image(Context& context, const Request& request) {
+  SKEP_TRY_ASSIGN(const store::View* store, need_store(context));
+  const bool is_admin = request.principal.role == Role::admin;
+  if (!is_admin) SKEP_TRY(model::may_use_stack(request.principal, owner_of_upload(request)));
+  for (const model::StoredImage& image : store->cluster()->images) {
+    if (image.digest == request.query_value("image") &&
+        (is_admin || (!image.owner.empty() && image.owner == owner_of_upload(request))))
+      return image.digest;
+  }
+  return fail(ErrorKind::not_found, "you have pushed no image with this digest");
+}
+
+Answer send_document(Context& context, const Request& request, Exchange&) {
+  SKEP_CO_TRY_ASSIGN(const std::string image, own_image(context, request));
+  std::string text;
+  for (size_t before = text.npos; std::exchange(before, text.size()) != text.size();) {
+    SKEP_CO_TRY_ASSIGN(
+        const std::string piece,
+        co_await context.control.read_stored_blob(image, request.parameter("digest"), text.size()));
+    if ((text += piece).size() > kDocumentBytesMax || !text.starts_with('{'))
+      co_return fail(ErrorKind::invalid, "this blob is no manifest and no config");
+  }
+  co_return Response::json(std::move(text));
+}
+
+// Reads a blob from the request's body, and from the stored blob that its query names.
+class BlobBody {
+ public:
+  BlobBody(Context& context, const Request& request, Exchange& exchange)
+      : context_(context), request_(request), exchange_(exchange) {}
+
+  Status begin() {
+    if (request_.query_value("base").empty()) return {};
+    SKEP_TRY_ASSIGN(image_, own_image(context_, request_));
+    uint64_t total = 0;
+    for (const std::string& text : request_.query_values("part")) {
+      const std::vector<std::string> words = model::split(text, ',');
+      const auto first = model::parse_number<uint32_t>(words.front()),
+                 size = model::parse_number<uint32_t>(words.back());
+      if (words.size() > 2 || !first || size.value_or(0) == 0 || (total += *size) > UINT32_MAX)
+        return fail(ErrorKind::invalid,
+                    "query part: expected OFFSET,BYTES or BYTES, and under 4 GiB in all");
+      parts_.push_back({words.size() == 2 ? std::optional<uint64_t>(*first) : std::nullopt, *size});
+    }
+    return {};
+  }
+
+  asio::awaitable<Result<std::optional<std::string>>> next() {
+    if (image_.empty() || parts_.empty()) co_return co_await exchange_.read_body();
+    Part& part = parts_.front();
+    std::string piece;
+    if (part.offset) {
+      SKEP_CO_TRY_ASSIGN(piece,
+                         co_await context_.control.read_stored_blob(
+                             image_, std::string(request_.query_value("base")), *part.offset));
+      piece.resize(std::min<uint64_t>(piece.size(), part.size));
+      *part.offset += piece.size();
+    } else {
+      if (unused_.empty()) {
+        SKEP_CO_TRY_ASSIGN(const std::optional<std::string> more, co_await exchange_.read_body());
+        unused_ = more.value_or("");
+      }
+      piece = unused_.substr(0, part.size);
+      unused_.erase(0, piece.size());
+    }
+    if (piece.empty()) co_return fail(ErrorKind::invalid, "a part of the blob is missing");
+    if ((part.size -= piece.size()) == 0) parts_.pop_front();
+    co_return piece;
+  }
+
+ private:
+  struct Part {
+    std::optional<uint64_t> offset;  // in the stored blob; none: it comes from the body
+    uint64_t size = 0;
+  };
+
+  Context& context_;
+  const Request& request_;
+  Exchange& exchange_;
+  std::string image_, unused_;
+  std::deque<Part> parts_;
+};
+
+asio::awaitable<Result<std::optional<std::string>>> read_and_hash(BlobBody& body,
                                                                   os::Sha256& hash) {
-  SKEP_CO_TRY_ASSIGN(std::optional<std::string> piece, co_await exchange.read_body());
+  SKEP_CO_TRY_ASSIGN(std::optional<std::string> piece, co_await body.next());
   if (piece) hash.add(*piece);
   co_return piece;
 }
@@ -138,8 +228,10 @@ Answer receive_blob(Context& context, const Request& request, Exchange& exchange
   SKEP_CO_TRY(need_store(context));
   const std::string& digest = request.parameter("digest");
   os::Sha256 hash;
+  BlobBody blob(context, request, exchange);
+  SKEP_CO_TRY(blob.begin());
   const drivers::Source body = [&] {
-    return context.scope ? read_and_hash(exchange, hash) : exchange.read_body();
+    return context.scope ? read_and_hash(blob, hash) : blob.next();
   };
   SKEP_CO_TRY(co_await context.images.content().write(digest, body));
   if (!context.scope) co_return Response::empty(204);
@@ -241,6 +333,7 @@ const Routes kStoredImageRoutes = {
      kStreamedBody},
     {"DELETE", "/skep/v1/images/{name...}", &remove_stored_image, Role::admin},
     {"GET", "/skep/v1/blobs", &list_stored_blobs, kStackDeploy},
+    {"GET", "/skep/v1/blobs/{digest}", &send_document, kStackDeploy},
     {"POST", "/skep/v1/blobs/{digest}", &receive_blob, kStackDeploy, Fresh::no, kStreamedBody},
 };
 

@@ -18,9 +18,8 @@ constexpr const char* kServe =
 
 std::string log_text(Node& node, const std::string& id) {
   std::string text;
-  std::function<boost::asio::awaitable<bool>(const LogLine&)> sink =
-      [&text](const LogLine& line) -> boost::asio::awaitable<bool> {
-    text += (line.is_stderr ? "E:" : "O:") + line.text;
+  const LogSink sink = [&text](std::span<LogLine> lines) -> boost::asio::awaitable<bool> {
+    for (const LogLine& line : lines) text += (line.is_stderr ? "E:" : "O:") + line.text;
     co_return true;
   };
   const Status read = node.run(node.agent->resources().containers.logs(id, {}, sink));

@@ -63,6 +63,10 @@ def test_a_command_runs_with_the_settings_and_the_data_of_a_service(project):
     node1.skep(f"cp ./more {db}:/data", cwd=project.folder)
     node1.skep(f"cp {db}:/data all", cwd=project.folder)
     assert [(project.folder / name).read_text() for name in ("copy", "all/more/süb/a")] == ["rows", "1"]
+    node1.skep(f"cp {db}:/absent copy", cwd=project.folder, fails="Could not find|no such file")
+    node1.skep(f"cp ./absent {db}:/data", cwd=project.folder, fails="absent")
+    node1.skep(f"cp ./more {db}:/no/folder/", cwd=project.folder, fails="Could not find|no such file")
+    assert (project.folder / "copy").read_text() == "rows"
 
 
 @pytest.mark.endurance

@@ -69,11 +69,13 @@ struct Reading {
     source.ended = [this] { return ended; };
     source.change = [this] { return change.changed(); };
     source.watches = watches;
-    LogSink sink = [this](const LogLine& got) -> boost::asio::awaitable<bool> {
-      text += got.text;
-      longest = std::max(longest, got.text.size());
-      if (got.begins) begins.push_back(got.time.unix_ns / 1'000'000'000 % 10);
-      if (taken) taken();
+    LogSink sink = [this](std::span<LogLine> lines) -> boost::asio::awaitable<bool> {
+      for (const LogLine& got : lines) {
+        text += got.text;
+        longest = std::max(longest, got.text.size());
+        if (got.begins) begins.push_back(got.time.unix_ns / 1'000'000'000 % 10);
+        if (taken) taken();
+      }
       co_return true;
     };
     boost::asio::co_spawn(loop, read_log(source, query, sink),
@@ -121,6 +123,29 @@ TEST_CASE("rotated files are read oldest first") {
   REQUIRE(reading.until([&] { return reading.done; }));
   CHECK(reading.ok);
   CHECK(reading.text == "a\nb\nc\nd\n");
+}
+
+TEST_CASE("a search by time finds the same lines as reading all") {
+  const Folder folder;
+  constexpr int kEach = 3000;  // so that a second takes several probes
+  std::array<std::string, 10> texts;
+  for (int second = 0; second < 10; ++second) {
+    std::string records;
+    for (int i = 0; i < kEach; ++i) records += line(second, std::to_string(second * kEach + i));
+    for (int i = 0; i < kEach; ++i) texts[second] += std::to_string(second * kEach + i) + "\n";
+    folder.append(second < 5 ? "json.log.1" : "json.log", records);
+  }
+  constexpr int64_t kNewYear = 1'704'067'200;
+  fs::last_write_time(folder.file("json.log.1"),
+                      std::chrono::file_clock::from_sys(
+                          std::chrono::sys_seconds(std::chrono::seconds(kNewYear + 4))));
+  std::string expected;
+  for (int second = 10; second >= 0; --second) {
+    if (second < 10) expected.insert(0, texts[second]);
+    const model::WallTime since{(kNewYear + second) * 1'000'000'000};
+    CHECK(text_of(folder, {.since = since}) == expected);
+    CHECK(text_of(folder, {.tail = 20 * kEach, .since = since}) == expected);
+  }
 }
 
 TEST_CASE("records in skep-log's order are decoded with every escape, and torn ones are skipped") {

@@ -16,6 +16,7 @@ namespace {
 constexpr char kOpenToRead[] = R"(
   GET:/_ping GET:/version GET:/info GET:/events GET:/swarm GET:/nodes GET:/nodes/{id}
   GET:/services GET:/services/{id} GET:/services/{id}/logs GET:/tasks GET:/tasks/{id} GET:/tasks/{id}/logs
+  GET:/skep/v1/task-logs
   GET:/containers/json GET:/containers/{id}/json GET:/containers/{id}/logs GET:/containers/{id}/top
   GET:/containers/{id}/stats POST:/containers/{id}/wait GET:/images/json GET:/images/{name...}/json
   GET:/networks GET:/networks/{id} GET:/volumes GET:/volumes/{name...} GET:/configs GET:/configs/{id}
@@ -48,7 +49,7 @@ constexpr char kOpenToDeploy[] = R"(
   POST:/skep/v1/services/{id}/run POST:/skep/v1/services/{id}/one-off POST:/skep/v1/volumes/{name}/conflicts
   POST:/skep/v1/stacks/{name}/stop POST:/skep/v1/stacks/{name}/start POST:/skep/v1/stacks/{name}/backup POST:/skep/v1/image-check
   POST:/skep/v1/net/audit POST:/skep/v1/net/check POST:/skep/v1/net/trace
-  POST:/skep/v1/images/{name...} GET:/skep/v1/blobs POST:/skep/v1/blobs/{digest}
+  POST:/skep/v1/images/{name...} GET:/skep/v1/blobs GET:/skep/v1/blobs/{digest} POST:/skep/v1/blobs/{digest}
   POST:/skep/v1/volume-leases POST:/skep/v1/volume-leases/{id}/keep GET:/skep/v1/volume-leases/{id}
   DELETE:/skep/v1/volume-leases/{id} POST:/skep/v1/volumes/{name}/refill DELETE:/skep/v1/stacks/{name}/volumes
   POST:/build POST:/build/cancel POST:/commit POST:/session POST:/grpc

@@ -89,6 +89,10 @@ class FakeControl final : public manager::Control {
   asio::awaitable<Result<manager::Digests>> stored_blobs(manager::Digests) override {
     co_return fail(not_here());
   }
+  asio::awaitable<Result<std::string>> read_stored_blob(std::string, std::string,
+                                                        uint64_t) override {
+    co_return fail(not_here());
+  }
   asio::awaitable<Result<data::Needs>> needed_volumes(data::Marks volumes) override {
     co_return volumes.empty() ? data::Needs() : cluster_.needed_volumes;
   }
@@ -153,14 +157,10 @@ class FakeContainers final : public agent::Containers {
   asio::awaitable<Result<std::vector<agent::FormerLog>>> former_logs(model::ServiceId) override {
     co_return std::vector<agent::FormerLog>();
   }
-  asio::awaitable<Status> read_former(
-      agent::FormerLog, agent::LogQuery,
-      std::function<asio::awaitable<bool>(const agent::LogLine&)>) override {
+  asio::awaitable<Status> read_former(agent::FormerLog, agent::LogQuery, agent::LogSink) override {
     co_return fail(not_here());
   }
-  asio::awaitable<Status> logs(
-      std::string, agent::LogQuery,
-      std::function<asio::awaitable<bool>(const agent::LogLine&)>) override {
+  asio::awaitable<Status> logs(std::string, agent::LogQuery, agent::LogSink) override {
     co_return fail(not_here());
   }
   Result<std::string> exec_create(agent::ExecConfig) override { return fail(not_here()); }

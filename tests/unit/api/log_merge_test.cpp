@@ -81,12 +81,11 @@ class MergeWorld final : public LogFeed, public NoExchange {
 
   asio::awaitable<bool> add_sources(LogMerge& merge) override {
     for (; added_ < scripts.size(); ++added_) {
-      merge.add(model::TaskId(), model::NodeId(),
-                [this, source = added_](LogMerge::Queue& queue) { return act(source, queue); });
+      merge.add({}, [this, source = added_](LogMerge::Queue& queue) { return act(source, queue); });
     }
     co_return false;
   }
-  void print(TaskLine line, std::string* bytes) override {
+  void print(TaskLine& line, std::string* bytes) override {
     *bytes += line.kind == TaskLine::Kind::history_end ? "| " : line.text + " ";
   }
   std::string ending() override { return "."; }
@@ -124,7 +123,8 @@ class MergeWorld final : public LogFeed, public NoExchange {
       if (step == kEnd) co_return Status();
       if (step == kFailure) co_return fail(ErrorKind::unavailable, "down");
       if (step == kLive) queue.go_live();
-      if (step >= 0) co_await queue.push(task_line_at(step));
+      if (step >= 0) co_await queue.await_room();
+      if (step >= 0) queue.push(task_line_at(step));
     }
   }
 
