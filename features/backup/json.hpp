@@ -131,6 +131,12 @@ void fields(auto& field, Is<Entry> auto& value) {
   fields(field, value.copy);
 }
 
+void fields(auto& field, Is<StampedCopy> auto& value) {
+  field("Key", value.key);
+  field("Stamp", value.stamp);
+  fields(field, value.copy);
+}
+
 void fields(auto& field, Is<Failure> auto& value) {
   field("What", value.what);
   field("Why", value.why);
@@ -312,6 +318,7 @@ void fields(auto& field, Is<CaptureNote> auto& value) {
   field("Driver", value.driver);
   field("Labels", value.labels);
   field("IsBrief", value.is_brief);
+  field("Stamp", value.stamp);
 }
 
 // The words for the values of each enum, in their order.
@@ -329,7 +336,7 @@ inline Words words_of(Existing) {
   return {"refuse", "replace", "skip"};
 }
 inline Words words_of(CaptureRequest::Op) {
-  return {"add", "take", "send"};
+  return {"add", "take", "send", "stamp"};
 }
 inline Words words_of(CaptureNote::Type) {
   return {"missing", "folder", "file", "special"};

@@ -133,7 +133,7 @@ struct RestoreMark {
 
 // One line that the job sends to a node.
 struct CaptureRequest {
-  enum class Op : uint8_t { add, take, send };
+  enum class Op : uint8_t { add, take, send, stamp };  // stamp has the fields of add
   Op op = Op::take;
   std::string name{};
   std::string lease{};  // add: for a cluster volume
@@ -156,6 +156,14 @@ struct CaptureNote {
   model::VolumeDriverConfig driver{};
   model::Labels labels{};
   bool is_brief = false;  // add: the node will limit the pause, which that of skep 1.0 can't
+  uint64_t stamp = 0;
+};
+
+// A copy in the repository, and the stamp that its item had just before it was read.
+struct StampedCopy {
+  std::string key{};  // Item::key()
+  uint64_t stamp = 0;
+  Copy copy{};
 };
 
 }  // namespace skep::backup

@@ -76,11 +76,14 @@ asio::awaitable<Result<CaptureNote>> answer(const agent::Volumes& volumes,
   SKEP_CO_TRY_ASSIGN(const CaptureRequest request, decode_text<CaptureRequest>(line));
   CaptureNote note;
   switch (request.op) {
+    case CaptureRequest::Op::stamp:
     case CaptureRequest::Op::add: {
-      api::audit(asker, "copies from volume " + model::printable(request.name));
+      const bool adds = request.op == CaptureRequest::Op::add;
+      if (adds) api::audit(asker, "copies from volume " + model::printable(request.name));
       SKEP_CO_TRY(check_is_meant(volumes, request));
       SKEP_CO_TRY_ASSIGN(agent::VolumeCopy copy, copy_for(request, exchange));
-      SKEP_CO_TRY_ASSIGN(const agent::CapturedVolume found, co_await capture.add(std::move(copy)));
+      auto finding = adds ? capture.add(std::move(copy)) : capture.stamp(std::move(copy));
+      SKEP_CO_TRY_ASSIGN(const agent::CapturedVolume found, co_await std::move(finding));
       static_assert(static_cast<int>(CaptureNote::Type::special) ==
                     static_cast<int>(agent::CapturedVolume::Type::special));
       note = {.bytes = found.bytes,
@@ -88,7 +91,8 @@ asio::awaitable<Result<CaptureNote>> answer(const agent::Volumes& volumes,
               .type = static_cast<CaptureNote::Type>(found.type),
               .driver = {found.settings.driver, found.settings.options},
               .labels = found.settings.labels,
-              .is_brief = request.is_unasked};
+              .is_brief = request.is_unasked,
+              .stamp = found.stamp};
       break;
     }
     case CaptureRequest::Op::take: {

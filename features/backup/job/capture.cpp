@@ -85,7 +85,7 @@ Result<CaptureNote> Capture::ask(const CaptureRequest& request, const std::strin
   const auto take_note = [&](const CaptureNote& note) {
     if (note.done) last = note;
     if (!note.warning.empty() && request.op != CaptureRequest::Op::add &&
-        ++warnings <= kWarningsMax)
+        request.op != CaptureRequest::Op::stamp && ++warnings <= kWarningsMax)
       tell("WARNING: " + title + ": " + nodes_text(note.warning));
     if (!note.done && note.bytes > 0 && !write)
       tell_progress(title + ": reading, " + cli::format_decimal_bytes(note.bytes));
@@ -126,6 +126,11 @@ Result<CaptureNote> Capture::ask(const CaptureRequest& request, const std::strin
 
 Result<CaptureNote> Capture::add(const CaptureRequest& request, const std::string& title) {
   return ask(request, title, nullptr);
+}
+
+CaptureNote Capture::stamp(CaptureRequest request, const std::string& title) {
+  request.op = CaptureRequest::Op::stamp;
+  return ask(request, title, nullptr).value_or(CaptureNote());
 }
 
 Result<bool> Capture::take() {

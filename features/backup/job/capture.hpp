@@ -18,6 +18,8 @@ class Capture {
 
   // See agent::VolumeCapture. `title` names the volume in the lines for the user.
   Result<CaptureNote> add(const CaptureRequest& request, const std::string& title);
+  // Has no stamp after an error, as from an older node. The volume is then added, which meets any true error again.
+  CaptureNote stamp(CaptureRequest request, const std::string& title);
   // Returns whether the containers run again.
   Result<bool> take();
   // Passes the volume's tar to `write`. Fails if the reader of a restore wouldn't accept it.

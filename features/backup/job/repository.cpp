@@ -129,21 +129,10 @@ Result<JobReport> delete_and_prune(const Work& work, Catalog catalog,
   return report;
 }
 
-}  // namespace
+const Restic::Words kListWords = {"--no-lock", "--json", "snapshots"};
 
-Result<Listed> Catalog::find(const std::string& id) const {
-  const auto fits = [&](const Listed& one) { return id.size() >= 4 && one.id.starts_with(id); };
-  const auto found = std::ranges::find_if(backups, fits);
-  if (found != backups.end() && (found->id == id || std::ranges::count_if(backups, fits) == 1))
-    return *found;
-  return fail(ErrorKind::not_found,
-              "the repository has no backup " + id + "; see `skep backup ls`");
-}
-
-Result<Catalog> read_catalog(const Restic& restic) {
-  std::string skipped;
-  SKEP_TRY_ASSIGN(const std::string text,
-                  restic.run({"--no-lock", "--json", "snapshots"}, &skipped));
+// `skipped` is as in Restic::run().
+Result<Catalog> parse_catalog(const std::string& text, const std::string& skipped) {
   const Json snapshots = parse_json<Json>(text, {.values = 20'000'000});
   if (snapshots.is_discarded()) return fail(ErrorKind::internal, "restic's output isn't JSON");
   Catalog catalog;
@@ -171,6 +160,29 @@ Result<Catalog> read_catalog(const Restic& restic) {
   }
   sort_backups(catalog.backups, cli::now());
   return catalog;
+}
+
+}  // namespace
+
+Result<Listed> Catalog::find(const std::string& id) const {
+  const auto fits = [&](const Listed& one) { return id.size() >= 4 && one.id.starts_with(id); };
+  const auto found = std::ranges::find_if(backups, fits);
+  if (found != backups.end() && (found->id == id || std::ranges::count_if(backups, fits) == 1))
+    return *found;
+  return fail(ErrorKind::not_found,
+              "the repository has no backup " + id + "; see `skep backup ls`");
+}
+
+Result<Catalog> read_catalog(const Restic& restic) {
+  std::string skipped;
+  SKEP_TRY_ASSIGN(const std::string text, restic.run(kListWords, &skipped));
+  return parse_catalog(text, skipped);
+}
+
+std::optional<Catalog> try_catalog(const Restic& restic) {
+  const std::optional<std::string> text = restic.try_briefly(kListWords);
+  const Result<Catalog> catalog = parse_catalog(text.value_or(""), "");
+  return catalog ? std::optional(*catalog) : std::nullopt;
 }
 
 Result<Manifest> read_manifest(const Restic& restic, const Listed& backup) {
@@ -202,15 +214,26 @@ Result<Manifest> newest_manifest(const Work& work, const Catalog& catalog) {
   return Manifest();
 }
 
+// A run is named after the time of its start.
+bool is_of_run(const Copy& copy, const std::string& run) {
+  const std::optional<int64_t> start = model::parse_number<int64_t>(run);
+  return copy.run == run || copy.run.starts_with(run + "-") ||
+         (start && copy.time.unix_ns >= *start);
+}
+
+Restic::Words volume_tags(const Work& work, const std::string& run) {
+  return {"--host=" + work.job.cluster, "--tag=skep-volume,run=" + run};
+}
+
 std::pair<std::string, Restic::Words> volume_words(const Work& work, const std::string& run,
                                                    const std::string& name) {
   std::string file = name.substr(name.starts_with('/'), kFileNameBytesMax) + ".tar";
   // Only ASCII comes back from the manifest's JSON as it is, wherever the name was cut.
   std::ranges::replace_if(
       file, [](char c) { return c == '/' || c < ' ' || c > '~'; }, '-');
-  return {"/" + file,
-          {"--host=" + work.job.cluster, "--tag=skep-volume,run=" + run, "--stdin",
-           "--stdin-filename=" + file}};
+  Restic::Words words = volume_tags(work, run);
+  words.insert(words.end(), {"--stdin", "--stdin-filename=" + file});
+  return {"/" + file, words};
 }
 
 Result<std::pair<Listed, Restic::Saved>> write_backup(const Work& work, const std::string& run,

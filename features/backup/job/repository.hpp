@@ -2,9 +2,10 @@
 //
 // All snapshots have the cluster's id as their host, and the tag run=RUN. There are three kinds:
 //
-//   tag skep-volume   one file, /NAME.tar
+//   tag skep-volume   the file /NAME.tar of one volume, or those of several small ones. One that later backups may
+//                     reuse has run=RUN-NUMBER, so that it keeps no other snapshot from being deleted
 //   tag skep-backup   /backup.json (the Manifest), /cluster.snapshot and /images/IMAGE/BLOB. More
-//                     tags: complete or partial, volumes=COUNT, bytes=COUNT, uses=RUN for each older
+//                     tags: complete or partial, volumes=COUNT, bytes=COUNT, uses=RUN for each other
 //                     run that it needs, and perhaps pinned and stack=NAME
 //   tag skep-damaged  no data: a check has found damage. New backups may share the damaged blocks
 //
@@ -38,11 +39,18 @@ inline constexpr char kDamageAdvice[] =
 
 // Warns if the catalog isn't whole.
 Result<Catalog> read_catalog(const Restic& restic);
+// The same, but gives up after a few seconds, and says nothing of why it has failed.
+std::optional<Catalog> try_catalog(const Restic& restic);
 // Errors: also invalid if it is damaged, and precondition if a newer skep has written it.
 Result<Manifest> read_manifest(const Restic& restic, const Listed& backup);
 // The manifest of the cluster's newest backup that can be read; an empty one if it has none.
 Result<Manifest> newest_manifest(const Work& work, const Catalog& catalog);
 
+// Whether `copy` has its item as it was during `run`, and not as in some backup before.
+bool is_of_run(const Copy& copy, const std::string& run);
+
+// The words for Restic::save() that mark a snapshot as one with volumes.
+Restic::Words volume_tags(const Work& work, const std::string& run);
 // The words for Restic::save() that write the volume `name` in the run `run`. The first names its file.
 std::pair<std::string, Restic::Words> volume_words(const Work& work, const std::string& run,
                                                    const std::string& name);

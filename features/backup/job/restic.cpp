@@ -28,6 +28,7 @@ using cli::ellipsis, cli::Json, cli::now, cli::stripped, cli::text_at, cli::writ
 
 constexpr std::chrono::minutes kReachTimeMax{1};
 constexpr std::chrono::seconds kReachSilenceMax{10};
+constexpr std::chrono::seconds kBriefRunMax{3};
 constexpr std::chrono::seconds kInterruptWait{10};  // for restic to remove its lock
 constexpr std::chrono::seconds kLockRetryPause{15};
 constexpr size_t kResticOutputBytesMax = 256 << 20;
@@ -273,6 +274,17 @@ Result<std::string> Restic::run(const Words& words, std::string* skipped) const 
     if (!is_first) std::this_thread::sleep_for(kLockRetryPause);
     SKEP_TRY(attempt({"unlock"}, nullptr));  // removes only the locks that are stale
   }
+}
+
+std::optional<std::string> Restic::try_briefly(const Words& words) const {
+  const os::Result<Descriptor> output = os::memory_file();
+  if (!output) return std::nullopt;
+  Result<Process> process = start(words, os::kNullDevice, output->get());
+  if (!process || process->child.wait_for(kBriefRunMax) != 0) return std::nullopt;
+  const os::Result<std::string> errors = process->errors_so_far(kResticOutputBytesMax);
+  const os::Result<std::string> text =
+      os::read_up_to(output->get(), kResticOutputBytesMax, "restic's output", 0);
+  return text && errors && check_skipped(*errors, nullptr) ? std::optional(*text) : std::nullopt;
 }
 
 Status Restic::read(const Words& words, const std::function<Status(int pipe)>& consume) const {

@@ -41,6 +41,8 @@ class Restic {
   // Runs `restic WORDS`, and returns its standard output. restic skips a snapshot that it can't read,
   // and still exits with 0. That is an error here, unless `skipped` is given to get restic's reason.
   Result<std::string> run(const Words& words, std::string* skipped = nullptr) const;
+  // Like run(), for words that take no lock. Returns nothing if restic fails, complains, or needs over a few seconds.
+  std::optional<std::string> try_briefly(const Words& words) const;
   // Runs `restic WORDS`, and gives `consume` a pipe with its standard output. The pipe also ends if
   // restic fails, so the data is complete only if this call succeeds.
   Status read(const Words& words, const std::function<Status(int pipe)>& consume) const;

@@ -28,7 +28,7 @@ namespace skep::backup {
 namespace {
 
 // Set by skep: Marks a volume that `skep backup restore` has filled. The value is the id of restic's
-// snapshot, by which a repeated restore sees that the volume is done.
+// snapshot, by which a repeated restore sees that the volume is done. With `--as`, the file's name follows.
 constexpr const char* kRestoredLabel = "skep.restored";
 
 constexpr std::chrono::minutes kLinkStallMax{15};  // as long as a node waits with `slow=1`
@@ -217,10 +217,16 @@ class RestoreRun {
     return {};
   }
 
+  // The value of kRestoredLabel. One snapshot may have several volumes.
+  std::string mark_of(const Target& target) const {
+    const Entry& entry = merge_.manifest.entries.at(target.entry);
+    return entry.copy.snapshot + (entry.item.name == target.name ? "" : entry.copy.file);
+  }
+
   void tell_of_old_copies() const {
     for (const Target& target : plan_.targets) {
       const Copy& copy = copy_of(target);
-      if (copy.run != backup_.runs[0]) {
+      if (!is_of_run(copy, backup_.runs[0])) {
         tell("WARNING: this backup is partial, and its copy of " +
              merge_.manifest.entries.at(target.entry).item.name + " is from " +
              second_text(copy.time) + ".");
@@ -252,7 +258,7 @@ class RestoreRun {
     }
     const Copy& copy = copy_of(target);
     Refill refill{target, *site};
-    Json like = {{"Labels", {{kRestoredLabel, copy.snapshot}}}};
+    Json like = {{"Labels", {{kRestoredLabel, mark_of(target)}}}};
     if (!site->exists()) {
       like.update({{"Driver", target.driver.name}, {"DriverOpts", target.driver.options}});
       like["Labels"].update(Json(target.labels));
@@ -309,7 +315,7 @@ class RestoreRun {
     // A folder has no label. The same command has found it empty, and no task has started since.
     const bool is_resumed = interrupted_.contains(target.name);
     const bool has_label =
-        cli::text_at(present, std::string("/Labels/") + kRestoredLabel) == copy_of(target).snapshot;
+        cli::text_at(present, std::string("/Labels/") + kRestoredLabel) == mark_of(target);
     // Whoever asks for one volume again wants its files back, which its service may have changed.
     const bool is_done = model::names_a_bind(target.name)
                              ? is_resumed

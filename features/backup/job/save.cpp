@@ -23,6 +23,8 @@
 #include "core/rules/volume_devices.hpp"
 #include "features/backup/job/capture.hpp"
 #include "features/backup/job/repository.hpp"
+#include "features/backup/job/small_copies.hpp"
+#include "features/backup/job/stamps.hpp"
 #include "features/backup/job/standalone.hpp"
 #include "features/backup/json.hpp"
 #include "features/backup/rules/state.hpp"
@@ -37,7 +39,7 @@ constexpr std::chrono::hours kCommandTimeMax{1};
 constexpr size_t kCommandOutputBytes = 200;  // of its end, for the user
 // How long a command waits for its task to start, as during an update.
 constexpr std::chrono::minutes kTaskStartWaitMax{2};
-constexpr std::chrono::seconds kPlanAgeMax{2};
+constexpr std::chrono::seconds kPlanAgeMax{2}, kCatalogAgeMax{30};
 // A link that breaks gets this many tries for each snapshot, and this long to come back.
 constexpr int kUploadTriesMax = 3;
 constexpr std::chrono::minutes kLinkWaitMax{2}, kScheduledLinkWaitMax{35};
@@ -103,6 +105,9 @@ struct Reading {
   bool is_staged = false;
   bool limits_pause = false;  // its node does
   bool is_ready = false;      // its first pass is done, and nothing has failed
+  CaptureRequest request{};
+  uint64_t stamp = 0;         // from before its first pass
+  bool is_unchanged = false;  // `copy` is an earlier one, and it has no first pass
 };
 
 // Fails if a volume that no label asks for could keep containers waiting for long. A node limits its own
@@ -140,7 +145,9 @@ class BackupRun {
       if (!(moment = next_moment())) SKEP_TRY(fetch_plan());
       if (!moment && !(moment = next_moment())) break;
       SKEP_TRY(save_moment(*moment));
+      if (small_.is_full()) SKEP_TRY(save_small_copies());
     }
+    SKEP_TRY(save_small_copies());
     return conclude();
   }
 
@@ -181,10 +188,13 @@ class BackupRun {
     return false;
   }
 
+  static Outcome failure_of(const Error& error) {
+    return {.why = model::printable(cli::ellipsis(error.message, 1000))};
+  }
+
   void note_failure(Reading& reading, const Error& error) {
-    reading.is_ready = false;
-    const std::string why = model::printable(cli::ellipsis(error.message, 1000));
-    outcomes_[reading.step.item.key()] = {.why = why};
+    reading.is_ready = reading.is_unchanged = false;
+    outcomes_[reading.step.item.key()] = failure_of(error);
   }
 
   // A stack whose commands hang delays the others' backup by one time limit, not by one for each task.
@@ -240,6 +250,33 @@ class BackupRun {
                                                  .stops_users = step.item.method == Method::stop});
   }
 
+  // Stamps the item, and takes its earlier copy if that is as good as a new one. A program that is stopped for its
+  // backups may have more to write then.
+  CaptureNote find_unchanged(Reading& reading) const {
+    const Item& item = reading.step.item;
+    if (item.kind != Item::Kind::local || item.method == Method::stop) return {};
+    const CaptureNote found = reading.capture->stamp(reading.request, item.title());
+    reading.stamp = found.stamp;
+    const Copy* earlier = stamps_.find(item.key(), found.stamp);
+    reading.is_unchanged = earlier && catalog_.get() && may_reuse(*earlier, *catalog_.get());
+    if (!reading.is_unchanged) return found;
+    reading.copy = {earlier->snapshot, earlier->file, earlier->run,
+                    earlier->bytes,    cli::now(),    reading.copy.dumped_at};
+    return found;
+  }
+
+  // Whether the earlier copies still fit, now that the moment of the other volumes is taken. If not, forgets them.
+  bool confirm_unchanged(std::list<Reading>& readings) {
+    const bool all_fit = std::ranges::all_of(readings, [](const Reading& one) {
+      return !one.is_unchanged ||
+             one.capture->stamp(one.request, one.step.item.title()).stamp == one.stamp;
+    });
+    for (Reading& one : readings) {
+      if (!all_fit) stamps_.forget(one.step.item.key());
+    }
+    return all_fit;
+  }
+
   // Has the step's node mount the item, and make the first pass.
   Status add(Reading& reading, std::map<model::NodeId, Capture>& captures) {
     Step& step = reading.step;
@@ -263,15 +300,18 @@ class BackupRun {
         captures.emplace(node, std::move(capture));
       }
       reading.capture = &captures.at(node);
-      const CaptureRequest request{CaptureRequest::Op::add,
-                                   reading.name,
-                                   reading.lease ? reading.lease->id() : "",
-                                   item.method,
-                                   step.outer_bind,
-                                   step.may_be_absent ? model::DataId() : item.data,
-                                   step.epoch,
-                                   step.is_unasked};
-      SKEP_TRY_ASSIGN(found, reading.capture->add(request, item.title()));
+      reading.request = {CaptureRequest::Op::add,
+                         reading.name,
+                         reading.lease ? reading.lease->id() : "",
+                         item.method,
+                         step.outer_bind,
+                         step.may_be_absent ? model::DataId() : item.data,
+                         step.epoch,
+                         step.is_unasked};
+      found = find_unchanged(reading);
+      if (!reading.is_unchanged) {
+        SKEP_TRY_ASSIGN(found, reading.capture->add(reading.request, item.title()));
+      }
     }
     if (found.type == CaptureNote::Type::missing || found.type == CaptureNote::Type::special) {
       const bool is_special =
@@ -282,6 +322,7 @@ class BackupRun {
     SKEP_TRY(check_is_share(item, found));
     note_settings(found.driver, found.labels, reading.copy);
     reading.copy.is_file = found.type == CaptureNote::Type::file;
+    if (reading.is_unchanged) return {};
     reading.bytes = found.bytes;
     reading.is_staged = found.is_staged;
     reading.limits_pause = found.is_brief;
@@ -345,9 +386,14 @@ class BackupRun {
     }
   }
 
-  Status upload(Reading& reading) {
+  // `can_repeat`: its node can send it twice.
+  Status upload(Reading& reading, bool can_repeat) {
     const std::string title = reading.step.item.title();
-    const auto [file, words] = volume_words(work_, run_, reading.step.item.name);
+    const bool is_small = reading.bytes <= SmallCopies::kVolumeBytesMax;
+    const bool is_reusable = !is_small && reading.stamp != 0;
+    reading.copy.run = is_reusable ? fmt::format("{}-{}", run_, ++reusable_count_) : run_;
+    const auto [file, words] = volume_words(work_, reading.copy.run, reading.step.item.name);
+    reading.copy.file = file;
     const bool holds_tasks = reading.lease && reading.step.item.method == Method::stop;
     bool node_has_failed = false;
     const auto produce = [&](const Restic::Write& write) {
@@ -362,14 +408,37 @@ class BackupRun {
       node_has_failed = !done && written;
       return done;
     };
+    if (is_small && can_repeat) {
+      const Result<uint64_t> bytes = small_.add(file, produce);
+      if (bytes) reading.copy.bytes = *bytes;
+      if (bytes || bytes.error().kind != ErrorKind::too_large) return bytes.map([](uint64_t) {});
+    }
     const auto save = [&, words = words] { return work_.restic.save(words, produce); };
     SKEP_TRY_ASSIGN(const Restic::Saved saved, insist(save, [&] { return !node_has_failed; }));
     reading.copy.snapshot = saved.snapshot;
-    reading.copy.file = file;
-    reading.copy.run = run_;
     reading.copy.bytes = saved.bytes;
     report(title, saved);
     return {};
+  }
+
+  // Gives a snapshot to the copies that lack one. An error ends the run.
+  Status save_small_copies() {
+    if (small_.is_empty()) return {};
+    tell_progress("Saving the small volumes");
+    const auto save = [&] { return work_.restic.save(small_.words(work_, run_)); };
+    const Result<Restic::Saved> saved = insist(save, [] { return true; });
+    small_.clear();
+    for (auto& [key, outcome] : outcomes_) {
+      if (outcome.kind != Outcome::Kind::saved || !outcome.copy.snapshot.empty()) continue;
+      if (!saved) {
+        outcome = failure_of(saved.error());
+        continue;
+      }
+      outcome.copy.snapshot = saved->snapshot;
+      tell(fmt::format("Saved {} ({}).", saved_steps_.at(key).item.title(),
+                       cli::format_decimal_bytes(outcome.copy.bytes)));
+    }
+    return fatal_;
   }
 
   static void report(const std::string& what, const Restic::Saved& saved) {
@@ -384,8 +453,9 @@ class BackupRun {
   }
 
   // Takes the moment, and uploads the readings that are ready. An error is one of the whole moment.
-  Status take_and_upload(const Moment& moment, std::list<Reading>& readings,
-                         std::optional<Clock::time_point> stopped_since) {
+  // Returns false, with nothing uploaded, if a volume that was unchanged has changed meanwhile.
+  Result<bool> take_and_upload(const Moment& moment, std::list<Reading>& readings,
+                               std::optional<Clock::time_point> stopped_since) {
     SKEP_TRY(check_is_brief(readings));
     const bool is_brief = std::ranges::any_of(readings, &Reading::limits_pause);
     const auto lacks_room = [](const Reading& one) { return one.is_ready && one.copy.lacked_room; };
@@ -401,19 +471,21 @@ class BackupRun {
     SKEP_TRY_ASSIGN(const bool is_staged, take(readings));
     if (is_staged) SKEP_TRY(end_leases(readings, Method::pause));
     if (is_staged) note_pause(moment, since);
+    if (!confirm_unchanged(readings)) return false;
     if (!is_staged && !was_told && !is_brief) tell(long_pause);
     Status first_error;
     for (Reading& one : readings) {
       if (!one.is_ready || !fatal_) continue;
       one.copy.lacked_room = !is_staged && !is_brief;
-      const Status saved = upload(one);
+      const Status saved = upload(one, /*can_repeat=*/is_staged);
       if (!saved) note_failure(one, saved.error());
       if (first_error) first_error = saved;
     }
     if (!is_staged) note_pause(moment, since);
     SKEP_TRY(end_leases(readings, Method::none));
     // Without a staging copy, only the last volume's answer says that no container ran in between.
-    return is_staged ? Status() : first_error;
+    if (!is_staged) SKEP_TRY(first_error);
+    return true;
   }
 
   // Gives each step of the moment an outcome. An error ends the run.
@@ -432,24 +504,52 @@ class BackupRun {
       if (!added) note_failure(one, added.error());
     }
     SKEP_TRY(reached_.get());  // nothing is paused for a repository that is gone
-    const Status saved = std::ranges::any_of(readings, &Reading::is_ready)
-                             ? take_and_upload(moment, readings, stopped_since)
-                             : Status();
+    const Result<bool> saved = std::ranges::any_of(readings, &Reading::is_ready)
+                                   ? take_and_upload(moment, readings, stopped_since)
+                                   : true;
     captures.clear();
+    const bool is_outdated = saved && !*saved;
     for (Reading& one : readings) {
-      if (one.is_ready && !saved) note_failure(one, saved.error());
-      if (one.is_ready) outcomes_[one.step.item.key()] = {Outcome::Kind::saved, one.copy};
-      if (one.is_ready) saved_steps_.insert_or_assign(one.step.item.key(), one.step);
+      if (!is_outdated && (one.is_ready || one.is_unchanged))
+        saved ? note_success(one) : note_failure(one, saved.error());
       if (one.name != one.step.item.name) remove_borrowed_volume(one);
     }
     // The limit of the pause was for the whole moment. What a label asks for gets a try without it.
     Moment asked = moment;
     std::erase_if(asked.steps, [](const Step& step) { return step.is_unasked; });
-    if (saved || !fatal_ || asked.steps.empty() || asked.steps.size() == moment.steps.size())
-      return fatal_;
+    const bool has_second_try =
+        !saved && !asked.steps.empty() && asked.steps.size() < moment.steps.size();
+    if (!fatal_ || (!is_outdated && !has_second_try)) return fatal_;
     // A lease that has lapsed is gone as well.
     std::ignore = end_leases(readings, Method::none);
-    return save_moment(asked);
+    return save_moment(is_outdated ? moment : asked);
+  }
+
+  void note_success(const Reading& reading) {
+    const Item& item = reading.step.item;
+    outcomes_[item.key()] = {Outcome::Kind::saved, reading.copy};
+    saved_steps_.insert_or_assign(item.key(), reading.step);
+    reused_.erase(item.key());
+    if (reading.is_unchanged) {
+      reused_.insert(item.key());
+      tell(fmt::format("Saved {} ({}, unchanged).", item.title(),
+                       cli::format_decimal_bytes(reading.copy.bytes)));
+    } else if (reading.copy.run != run_) {
+      stamps_.add({item.key(), reading.stamp, reading.copy});
+    }
+  }
+
+  // Another cluster's user may have deleted a reused copy during a long run.
+  Status check_reused() {
+    if (reused_.empty() || Clock::now() - begun_at_ < kCatalogAgeMax) return {};
+    SKEP_TRY_ASSIGN(const Catalog catalog,
+                    insist([&] { return read_catalog(work_.restic); }, [] { return true; }));
+    for (const std::string& key : reused_) {
+      if (!may_reuse(outcomes_.at(key).copy, catalog))
+        outcomes_[key] = {
+            .why = "its earlier copy was deleted or damaged meanwhile; run the backup again"};
+    }
+    return {};
   }
 
   // This deletes no data of a share. The node needs a moment to see that the capture has ended.
@@ -522,7 +622,7 @@ class BackupRun {
   void note_passing_volumes(Manifest& manifest) const {
     std::map<model::NodeId, std::map<std::string, model::ServiceMount>> services;
     for (const Entry& entry : manifest.entries) {
-      if (!entry.item.node || entry.copy.run != run_) continue;
+      if (!entry.item.node || !is_of_run(entry.copy, run_)) continue;
       for (const model::ServiceMount& mount : entry.item.mounts)
         services[entry.item.node].emplace(mount.service, mount);
     }
@@ -588,6 +688,8 @@ class BackupRun {
   Result<JobReport> conclude() {
     recall_dumps();
     SKEP_TRY(reached_.get());
+    SKEP_TRY(check_reused());
+    stamps_.store();
     tell_progress("Saving the cluster's state");
     SKEP_TRY(cli::download_snapshot(work_.daemon, Json{{"plain", true}}, "cluster.snapshot"));
     Result<Catalog> catalog = catalog_.get();
@@ -628,13 +730,23 @@ class BackupRun {
 
   const Work& work_;
   const std::string run_ = std::to_string(cli::now().unix_ns);
-  // Each start of restic takes half a second for its key, so these two run beside the first pass.
-  const std::shared_future<Status> reached_ =
-      std::async(std::launch::async, [this] { return work_.restic.reach(); });
-  std::future<Result<Catalog>> catalog_ =
-      std::async(std::launch::async, [this, reached = reached_] {
-        return reached.get().and_then([&] { return read_catalog(work_.restic); });
+  const Clock::time_point begun_at_ = Clock::now();
+  // Each start of restic takes half a second for its key, so these run beside the first pass. Usually the first
+  // answers the others too.
+  const std::shared_future<std::optional<Catalog>> first_look_ =
+      std::async(std::launch::async, [this] { return try_catalog(work_.restic); });
+  const std::shared_future<Status> reached_ = std::async(
+      std::launch::async,
+      [this, look = first_look_] { return look.get() ? Status() : work_.restic.reach(); });
+  const std::shared_future<Result<Catalog>> catalog_ =
+      std::async(std::launch::async, [this, look = first_look_, reached = reached_] {
+        return look.get() ? *look.get()
+                          : reached.get().and_then([&] { return read_catalog(work_.restic); });
       });
+  Stamps stamps_{work_};
+  SmallCopies small_;
+  std::set<std::string> reused_;  // by Item::key()
+  uint64_t reusable_count_ = 0;
   SavePlan plan_;
   Clock::time_point fetched_at_;
   std::set<std::string> names_;  // of the items in the first plan

@@ -67,7 +67,7 @@ def test_restic_alone_reads_a_volume_back(tmp_path):
     assert "Created" in init(REPOSITORY, "--keep", "last=1", "--schedule", "@yearly")
     assert node1.skep("backup run") == Matching(r"^Backup \w{8} is complete")
     run("sh", "-c", '"$@" | tar -x --numeric-owner --acls --xattrs --xattrs-include="*"', "-",
-        *RESTIC, "dump", "--path", "/loose.tar", "latest", "/loose.tar", cwd=tmp_path)
+        *RESTIC, "dump", saved()["loose"], "/loose.tar", cwd=tmp_path)
     assert described(tmp_path) == described(path_of("loose", 3))
     assert PASSWORD not in node1.log.read_text() + node1.skep("backup inspect") + node1.api.text("/swarm")
     assert os.listdir(node1.folder / "data/backup") == []
@@ -220,7 +220,7 @@ def test_no_task_starts_after_an_interrupted_restore_until_it_is_repeated_or_aba
 
     node1.skep(f"{CREATE} --name duo --label com.docker.stack.namespace=duo --constraint node.hostname=={node3.name} "
                "--mount source=one,target=/one --mount source=two,target=/two", BUSYBOX, "sleep", "999")
-    node1.exec("duo.1", "echo saved | tee /one/file /two/file")
+    node1.exec("duo.1", "echo saved | tee /one/file /two/file; head -c 5000000 /dev/zero >/two/large")  # for a snapshot of its own
     restore = "backup restore --stack duo --replace --backup " + node1.skep("backup run").split()[1]
     good = saved()
     for fault in lambda pid: os.kill(int(run("ps", "-o", "ppid=", "-p", pid)), signal.SIGKILL), lambda _: node1.restart():

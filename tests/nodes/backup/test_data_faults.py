@@ -176,6 +176,7 @@ def test_what_is_saved_can_be_restored_and_a_bad_volume_costs_only_its_service(n
         start_service(name, f"{PAUSE} --mount source={name},target=/data")
     run("sh", "-c", "mkdir -p $(printf '%0200d/' $(seq 20))$(printf %073d 0)", cwd=path_of("deep", 1))
     (path_of("shop", 1) / "file").write_text("orders")
+    (path_of("lost", 1) / "large").write_bytes(bytes(5_000_000))  # for a snapshot of its own
     before = tree()
     repository = Repository(tmp_path / "repository").init()
     back_up()

@@ -158,8 +158,9 @@ def test_a_busy_cluster_is_saved_by_its_schedule_and_then_lost(bucket, before, t
 
 @after(test_a_busy_cluster_is_saved_by_its_schedule_and_then_lost)
 def test_restic_reads_the_data_without_skep(bucket):
-    assert bucket.restic("dump --path /shop_uploads.tar latest /shop_uploads.tar | tar -xO") == "cat"
-    assert json.loads(bucket.restic("snapshots --json --path /shop_db.tar"))
+    snapshots = {one["Name"]: one["Snapshot"] for one in json.loads(bucket.restic("dump --tag skep-backup latest /backup.json"))["Volumes"]}
+    assert bucket.restic(f"dump {snapshots['shop_uploads']} /shop_uploads.tar | tar -xO") == "cat"
+    assert "shop_db" in snapshots
 
 
 @after(test_a_busy_cluster_is_saved_by_its_schedule_and_then_lost)
