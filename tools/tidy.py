@@ -598,7 +598,7 @@ def check_dead_files(paths):
                 named.add(os.path.normpath(word[1:] if word.startswith("/") else os.path.join(folder, word)))
     included = {name.rsplit("/", 1)[-1] for path in paths if path.endswith(CPP) for _, _, name in includes(path)}
     for path in paths:
-        if path.endswith((".cpp", ".c")) and path not in named and not re.fullmatch(r"features/\w+/(rules|daemon|cli|job|companion)/\w+\.cpp", path):
+        if path.endswith((".cpp", ".c")) and path not in named and not re.fullmatch(r"features/\w+/((rules|daemon|cli|job|companion)/)?\w+\.cpp", path):
             report(path, 1, "unused file: no CMakeLists.txt names it")
         if path.endswith((".hpp", ".h")) and not path.startswith(("sdk/", "cmake/")) and path.rsplit("/", 1)[-1] not in included:
             report(path, 1, "unused file: nothing includes it")

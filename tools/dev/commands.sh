@@ -49,6 +49,8 @@ bench() {
     ! grep -q compare_with_swarm "tests/bench/bench_$name.py" || fetch_dockerd
     ! grep -q out/traefik "tests/bench/bench_$name.py" || fetch_peer traefik traefik=3.7
     ! grep -q sftp_repository "tests/bench/bench_$name.py" || fetch_sshd
+    ! grep -q peer_clusters "tests/bench/bench_$name.py" || fetch_orchestrators
+    ! grep -qw DOCKER "tests/bench/bench_$name.py" || fetch_docker_client
     ! grep -q 'import Browser' "tests/bench/bench_$name.py" || install_missing "$browser_packages"
     ! grep -qw wrk "tests/bench/bench_$name.py" || install_missing 'load over HTTPS, with a password: wrk apache2-utils'
     ! grep -qE '^import images|push_postgres' "tests/bench/bench_$name.py" || python3 tests/support/apps/base_layer.py

@@ -373,6 +373,14 @@ fetch_dockerd() {
   unpack docker.io dockerd && unpack iptables iptables || not_fetched dockerd
 }
 
+fetch_orchestrators() {
+  fetch_dockerd
+  fetch_peer nomad nomad=1.11
+  fetch_peer etcd etcd=3
+  fetch_peer kubernetes-server kubernetes-server=1.34 kube-apiserver
+  fetch_peer kubernetes-node kubernetes-node=1.34 kubelet
+}
+
 # Installing Podman would enable its services.
 fetch_builders() {
   local package libraries='libsubid5 libgpgme11t64'
