@@ -24,7 +24,8 @@ Result<std::vector<Descriptor>> open_if_small(const Tree& tree) {
   off_t bytes = 0;
   SKEP_TRY(read_tree(tree, tree.root, ".", {Detail::basic}, [&](const Entry& entry) -> Status {
     if (!entry.content && !S_ISDIR(entry.about.st_mode)) return {};
-    if (all.size() == kSyncedFilesMax || (bytes += entry.about.st_size) > kSyncedBytesMax)
+    bytes += entry.about.st_size;
+    if (all.size() == kSyncedFilesMax || bytes > kSyncedBytesMax)
       return fail(ErrorKind::too_large, "the tree is large");
     // A container may have put something else there meanwhile.
     const Descriptor found = tree.find(entry.name, O_NOFOLLOW);
