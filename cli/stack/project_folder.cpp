@@ -421,6 +421,7 @@ Status ProjectFolder::push(const std::string& salt, const std::string& former) c
   }
   Json config = Json::parse(R"({"os": "linux", "config": {}, "rootfs": {"type": "layers"}})");
   config["rootfs"]["diff_ids"].push_back(archive.diff_id);
+  config["config"]["Labels"]["skep.never-run"] = "true";  // so no node unpacks it
   add_pieces(pieces, config);
   std::vector<PlatformImage> platforms;
   for (const char* architecture : {"amd64", "arm64"}) {  // all that skep runs on

@@ -233,8 +233,10 @@ class Editor {
     return {};
   }
 
+  // A staged file that won't be installed goes at once, so it is never written to the disk.
   Status mark_staged(const std::string& path, const FileState& file) {
-    if (!plan_.uploaded(path) || !plan_.changes(path, file)) return {};
+    if (!plan_.uploaded(path)) return {};
+    if (!plan_.changes(path, file)) return must(unlink_in(staged_, path, 0), path);
     return mark_file(staged_.find(path, O_NOFOLLOW), path, plan_.uploaded(path));
   }
 
@@ -249,14 +251,14 @@ class Editor {
     return must(chmod(path.c_str(), top.st_mode & ALLPERMS), "setting a mode");
   }
 
-  int unlink_path(const std::string& path, int flags) const {
-    const Descriptor parent = volume_.find(parent_of(path), O_DIRECTORY);
+  static int unlink_in(const Tree& tree, const std::string& path, int flags) {
+    const Descriptor parent = tree.find(parent_of(path), O_DIRECTORY);
     return parent ? unlinkat(parent.get(), name_of(path).c_str(), flags) : -1;
   }
 
   Status remove(const std::string& path, const FileState& file) {
     if (plan_.uploaded(path) || !plan_.changes(path, file)) return {};
-    if (unlink_path(path, 0) != 0 && errno != ENOENT) return must(-1, "removing " + path);
+    if (unlink_in(volume_, path, 0) != 0 && errno != ENOENT) return must(-1, "removing " + path);
     for (std::string above = path; above != ".";) emptied_.insert(above = parent_of(above));
     return {};
   }
@@ -272,7 +274,7 @@ class Editor {
         is_in_the_way |= plan_.uploaded(above) && plan_.changes(above, survey_.files.at(above));
       const bool is_gone = !upload_.contains(path) && !next->second.is_part &&
                            (emptied_.contains(path) || plan_.verdict(path) == Verdict::take);
-      if (is_in_the_way || is_gone) unlink_path(path, AT_REMOVEDIR);
+      if (is_in_the_way || is_gone) unlink_in(volume_, path, AT_REMOVEDIR);
     }
   }
 

@@ -121,6 +121,8 @@ void unpack_image(Rpc& rpc, const std::string& snapshotter, const ImageFacts& im
                   "the image is for " + image.platform + ", and this node is " + own_platform());
   }
   hold_image(rpc, image, lease);
+  // Such an image carries a project's folder, and skepd only reads its blob.
+  if (image.run_config().value("Labels", json::object()).contains("skep.never-run")) return;
 
   const CallOptions under_lease = {.lease = lease.name()};
   std::string parent;
