@@ -41,6 +41,7 @@ POST:/skep/v1/services/{id}/run POST:/skep/v1/stacks/{name}/deploy POST:/skep/v1
 POST:/skep/v1/stacks/{name}/stop POST:/skep/v1/stacks/{name}/start GET:/skep/v1/stacks/{name}/history
 DELETE:/skep/v1/stacks/{name}/volumes POST:/skep/v1/compose GET:/skep/v1/volume-records GET:/skep/v1/https
 POST:/skep/v1/services/{id}/one-off GET:/skep/v1/standbys GET:/skep/v1/progress POST:/skep/v1/stacks/{name}/backup
+GET:/skep/v1/task-logs GET:/skep/v1/blobs/{digest}
 """.split()
 CLOSED = """
 GET:/skep/v1/proof POST:/swarm/init POST:/swarm/join POST:/swarm/leave GET:/swarm POST:/swarm/update GET:/swarm/unlockkey
@@ -73,7 +74,7 @@ POST:/skep/v1/notifications POST:/skep/v1/notifications/{name}/test DELETE:/skep
 POST:/skep/v1/standbys/{id}/move POST:/skep/v1/standbys/{id}/promote POST:/skep/v1/standby-node/{action}
 GET:/skep/v1/addresses POST:/skep/v1/addresses DELETE:/skep/v1/addresses/{name} POST:/skep/v1/addresses/{name}/move
 POST:/skep/v1/addresses-spare POST:/skep/v1/address-order POST:/skep/v1/fence-order POST:/skep/v1/fences-lift
-GET:/skep/v1/https/traffic POST:/skep/v1/image-check GET:/skep/v1/net/reach
+GET:/skep/v1/https/traffic POST:/skep/v1/image-check GET:/skep/v1/net/reach DELETE:/skep/v1/standbys/{id}/promotion
 GET:/containers/{id}/attach/ws GET:/containers/{id}/changes GET:/containers/{id}/export POST:/containers/{id}/checkpoints
 GET:/containers/{id}/checkpoints POST:/build POST:/build/cancel POST:/commit POST:/session POST:/grpc GET:/images/search
 GET:/images/{name...}/history GET:/plugins/privileges POST:/plugins/{name...} DELETE:/plugins/{name...}
@@ -203,12 +204,19 @@ def test_no_route_tells_anything_of_another_stack(vault):
         for more, (_, text) in zip(selectors, key.ask_all(method, [pattern + query + one for one in selectors if "{" not in pattern])):
             assert not hidden.search(text.replace(more.partition("=")[2] or "\0", "") if '"message"' in text else text), route + more
 
+    # These two take their object from the query.
+    assert [key.ask("GET", f"/skep/v1/task-logs?stdout=1&origin=names&of={name}_app")[0] for name in ("shop", "vault")] == [200, 404]
+    image = next(one for one in node1.get("/skep/v1/images") if "vault-image" in one["Name"])
+    document = f"/skep/v1/blobs/{image['Manifests'][0]}?image={image['Digest']}&stack="
+    assert "layers" in node1.get(document)
+    assert [key.ask("GET", document + stack)[0] for stack in ("shop", "vault")] == [404, 403]
+
     # What it may see works, and has nothing of the other stack either. Routes that remove come last.
     for route in sorted(OPEN, key=lambda one: (not one.startswith("GET"), one.startswith("DELETE") or "stop" in one)):
         method, pattern = route.split(":")
         answers = key.ask_all(method, [path + query for path, _ in fill(pattern, own | {"nodes": [node2.name]})])
         assert not hidden.search(str(answers)), route
-        if method == "GET" and not re.search("distribution|leases|folder|history$", route):
+        if method == "GET" and not re.search("distribution|leases|folder|history$|blobs/|task-logs", route):
             assert answers[0][0] == 200 or answers[1][0] == 200, (route, answers)
     assert (node1.get("/services/vault_app")["Version"], node1.running("vault_app")[0]["ID"]) == before
     assert node1.exec("vault_app.1", "cat /data/file") == "vault"
