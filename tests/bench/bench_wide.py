@@ -2,7 +2,7 @@
 """Times what users do daily, through `skep`, `docker` and the page's routes, on a small and a ten times larger input.
 
 The cluster has three nodes, and the image is on each. `near` is on the manager. `far` is 50 ms away, over TLS, and `trips`
-counts its round trips there, of which connecting takes three. The floor of a request is the same client's smallest one,
+counts its round trips there. Connecting takes three of them. The floor of a request is the same client's smallest one,
 and that of starting containers is `ctr run`. Other floors are named. A row is marked if it takes over three times its floor,
 and over 0.3 s. Times are medians, in seconds. Deploys watch their tasks for 0.1 s, in place of the default 5 s.
 

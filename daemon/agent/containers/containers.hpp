@@ -116,7 +116,7 @@ struct LogLine {
   bool begins = true;
   model::Labels attrs{};  // its tag, and the chosen labels and environment
 };
-// Takes the next lines of a log, of which it may move the texts away. Returns whether it wants more.
+// Receives a log's next lines, and may move their texts. Returns whether it wants more.
 using LogSink = std::function<asio::awaitable<bool>(std::span<LogLine>)>;
 
 struct LogQuery {

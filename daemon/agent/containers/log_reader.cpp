@@ -131,7 +131,7 @@ struct Record {
   bool partial = false;  // continued in the stream's next record
 };
 
-// Parses the times of records, of which many begin with the same second.
+// Parses the records' times. Many records share a second, so it remembers the last one.
 class TimeParser {
  public:
   std::optional<model::WallTime> parse(std::string_view text) {
@@ -402,7 +402,7 @@ class Reader {
   bool is_compressed() const { return unpacked_.has_value(); }
 
  private:
-  // The time of the first whole record after this offset; unset if there is none nearby.
+  // Returns the time of the first whole record after `offset`. It is unset if no record is near.
   model::WallTime time_after(off_t offset) {
     const std::string bytes =
         os::read_up_to(file_->get(), kProbeBytes, "the log", offset).value_or("");

@@ -93,8 +93,9 @@ class VolumeCapture {
   // its containers run. Uses the volume's name, the lease and the output callbacks of `copy`, here
   // and later. A name that is missing or special isn't added. Errors: as VolumeCopies::run().
   virtual boost::asio::awaitable<Result<CapturedVolume>> add(VolumeCopy copy) = 0;
-  // Finds a stamp of the volume's files, which any later change of them changes; 0 if there is none. Neither adds the
-  // volume, nor stops anything. May be called at any time, for a volume that wasn't added. Errors: those of add().
+  // Finds the volume's stamp: a number that changes whenever its files do, or 0 if it has none.
+  // The volume needn't be added, and nothing is stopped. May be called at any time. Errors: those
+  // of add().
   virtual boost::asio::awaitable<Result<CapturedVolume>> stamp(VolumeCopy copy) = 0;
   // Pauses or stops the containers, and completes the staging copies. Returns true if those have all
   // files; the containers then run again. Otherwise they wait until all volumes are sent. If one volume
