@@ -53,6 +53,12 @@ export const duration = (ms: number) =>
 /** "14:05:09", in the browser's time zone. */
 export const clock = (time: string | number) => new Date(time).toTimeString().slice(0, 8);
 
+/** "Jan 9", in the browser's time zone. */
+export const day = (time: string | number) => new Date(time).toLocaleDateString("en", { month: "short", day: "numeric" });
+
+/** "Jan 9, 14:05:09": how the page writes a point in time. */
+export const moment = (time: string | number) => `${day(time)}, ${clock(time)}`;
+
 /** An image's name without its digest. */
 export const imageName = (image: string) => image.replace(/@.*/, "");
 

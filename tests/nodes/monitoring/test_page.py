@@ -37,14 +37,6 @@ def chromium():
         yield page
 
 
-@pytest.fixture
-def page(chromium):
-    chromium.emulate(1280, 900)
-    chromium.log_in(link())
-    yield chromium
-    assert chromium.errors() == []
-
-
 def create(name, options, script):
     node1.skep(f"service create -d --init --name {name} {options} busybox:1.28.3 sh -c", script)
 
