@@ -32,66 +32,44 @@ markdown_extensions:
 # A pattern stands for those of its pages that aren't named above it.
 nav:
   - Home:
-      - What skep is: index.md
+      - Overview: index.md
       - STATUS.md
   - Tutorial: [tutorial/README.md, tutorial/*.md]
   - Guides:
-      - guides/deploy-compose.md
-      - guides/one-off.md
-      - guides/ci.md
-      - guides/secrets-in-git.md
-      - guides/https.md
-      - guides/protect-a-page.md
-      - guides/behind-cloudflare.md
-      - guides/home-network.md
-      - guides/from-traefik.md
-      - guides/update.md
-      - guides/why-does-it-fail.md
-      - guides/old-log.md
-      - guides/database.md
-      - guides/upgrade-postgres.md
-      - guides/rotate-a-password.md
-      - guides/staging.md
-      - guides/clustered-program.md
-      - guides/placement-groups.md
-      - guides/schedule.md
-      - guides/recipes.md
-      - guides/machines.md
-      - guides/install.md
-      - guides/notifications.md
-      - guides/monitor.md
-      - guides/back-up.md
-      - guides/standby.md
-      - guides/unattended.md
-      - guides/move-a-volume.md
-      - guides/replace-a-manager.md
-      - guides/restore-a-snapshot.md
+      - Services:
+          [guides/deploy-compose.md, guides/recipes.md, guides/update.md, guides/ci.md, guides/staging.md, guides/one-off.md,
+           guides/schedule.md, guides/placement-groups.md, guides/clustered-program.md]
+      - Networks: [guides/https.md, guides/protect-a-page.md, guides/behind-cloudflare.md, guides/home-network.md]
+      - Data: [guides/database.md, guides/upgrade-postgres.md, guides/back-up.md, guides/move-a-volume.md, guides/standby.md]
+      - Security: [guides/secrets-in-git.md, guides/rotate-a-password.md]
+      - Machines: [guides/machines.md, guides/install.md]
+      - Monitoring: [guides/monitor.md, guides/notifications.md, guides/why-does-it-fail.md, guides/old-log.md]
+      - Failures: [guides/unattended.md, guides/replace-a-manager.md, guides/restore-a-snapshot.md]
+      - Moving to skep: [guides/from-swarm.md, guides/from-traefik.md]
       - guides/*.md
-  - Concepts: [concepts/services.md, concepts/failures.md, concepts/networks.md, concepts/volumes.md, concepts/*.md]
+  - Concepts: [concepts/services.md, concepts/networks.md, concepts/volumes.md, concepts/security.md, concepts/*.md]
   - Reference:
-      - Overview: reference/README.md
-      - Commands:
-          - All commands: reference/commands/README.md
-          - reference/commands/skepd.md
-          - reference/commands/*.md
-      - reference/semantics.md
-      - reference/configuration.md
-      - reference/labels.md
-      - reference/compose-keys.md
-      - reference/ports-and-files.md
-      - Applications:
-          [reference/compose.md, reference/deploys.md, reference/stacks.md, reference/secrets.md, reference/registries.md, reference/images.md,
-           reference/run.md, reference/containers.md]
-      - Networks: [reference/networks.md, reference/addresses.md, reference/https.md, reference/https-rules.md, reference/https-proxy.md, reference/node-networks.md, reference/macvlan.md]
-      - Storage:
-          [reference/volumes.md, reference/backups.md, reference/cluster-backups.md, reference/standby.md, reference/cluster-volumes.md, reference/ceph.md, reference/csi.md,
-           reference/volume-plugins.md]
-      - Monitoring: [reference/status-checks.md, reference/notifications.md, reference/logs.md, reference/metrics.md, reference/page.md]
-      - Access and security: [reference/access.md, reference/api.md, reference/security.md]
-      - Installation: [reference/machine.md, reference/archive.md]
-      - reference/*.md
+      - Services: [reference/compose.md, reference/deploys.md, reference/semantics.md, reference/images.md, reference/containers.md]
+      - Networks: [reference/networks.md, reference/addresses.md, reference/https.md]
+      - Data: [reference/volumes.md, reference/backups.md, reference/standby.md, reference/cluster-volumes.md]
+      - Security: [reference/secrets.md, reference/access.md, reference/security.md]
+      - Machines: [reference/machines.md, reference/ports-and-files.md, reference/compatibility.md, reference/formats.md]
+      - Monitoring:
+          [reference/status-checks.md, reference/notifications.md, reference/page.md, reference/logs.md, reference/history.md,
+           reference/metrics.md]
+      - Failures: [reference/disk-failures.md]
+      - Moving to skep: [reference/swarm.md]
+      - Extending skep: [reference/plugins.md, reference/api.md]
+      - General:
+          - Commands:
+              - All commands: reference/commands/README.md
+              - reference/commands/skepd.md
+              - reference/commands/*.md
+          - reference/labels.md
+          - reference/compose-keys.md
+          - reference/configuration.md
+          - reference/*.md
   - Drivers: [drivers/README.md, drivers/network.md, drivers/balancer.md, drivers/block.md, drivers/lifecycle.md, drivers/*.md]
   - Internals:
       - internals/architecture.md
       - internals/*.md
-      - Decision records: [internals/decisions/README.md, internals/decisions/*.md]

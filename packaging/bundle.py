@@ -4,8 +4,9 @@
 pack.py uses this module for the archive, whose tree is installed as /opt/skep. `./dev --bundled` runs it as a program.
 SYSROOT and SID are what tools/sysroot.sh has unpacked, of this machine's release and of Debian unstable.
 
-Programs come with all their libraries but the C and C++ runtimes (decision 0126). The libraries of Debian unstable don't
-work with Debian 12's glibc, so a program from there that needs any, or a newer glibc, also brings that glibc (decision 0153).
+Programs come with all their libraries but the C and C++ runtimes. The libraries of Debian unstable don't
+work with Debian 12's glibc, so a program from there that needs any, or a newer glibc, also brings that glibc
+(docs/internals/builds.md#the-archive).
 
 SPDX-License-Identifier: Apache-2.0
 """

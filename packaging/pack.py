@@ -144,7 +144,7 @@ def pack(work):
         print(file.replace(OUT / file.name))
     if glibc > PROMISED_GLIBC:
         print(f"This archive needs glibc {glibc[0]}.{glibc[1]}. For Debian 12 and Raspberry Pi OS 12, build it on Debian 12: "
-              "see docs/reference/archive.md.", file=sys.stderr)
+              "see docs/reference/machines.md#build-it.", file=sys.stderr)
 
 
 if __name__ == "__main__":

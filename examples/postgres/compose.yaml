@@ -1,7 +1,7 @@
 # PostgreSQL on a Ceph volume. If its node fails, skep tells Ceph to refuse that node's writes (this is called fencing),
 # and then starts the database on another node, with its data.
 #
-# The nodes need the volume driver "rbd": see docs/reference/ceph.md. To deploy the stack, run in this folder:
+# The nodes need the volume driver "rbd": see docs/reference/cluster-volumes.md#ceph. To deploy the stack, run in this folder:
 #
 #   head -c 24 /dev/urandom | base64 | skep secret create postgres_password -
 #   skep stack deploy

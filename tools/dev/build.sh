@@ -6,8 +6,8 @@ build_in_units() { [[ -e out/build/build.ninja ]] || units=-DSKEP_UNITS=ON; }
 units=${SKEP_UNITS:+-DSKEP_UNITS=$SKEP_UNITS}
 tests=-DSKEP_TESTS=ON
 
-# The optimiser takes over half of a build's time, so the demo and the daily tests skip it (decision 0119). A build
-# folder that another command has optimised stays so, because a change recompiles everything.
+# The optimiser takes over half of a build's time, so the demo and the daily tests skip it. A build folder that another
+# command has optimised stays so, because a change recompiles everything.
 skip_optimiser() { grep -qsx SKEP_OPTIMIZE:BOOL=ON out/build/CMakeCache.txt || : "${SKEP_OPTIMIZE:=OFF}"; }
 
 configure() {

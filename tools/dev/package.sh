@@ -26,7 +26,7 @@ package() {
 }
 
 # Runs `package` for both architectures so that the result depends only on the commit and on Debian's packages: in a
-# fresh copy of the commit, at a fixed path, with a fixed environment (decision 0145).
+# fresh copy of the commit, at a fixed path, with a fixed environment (docs/internals/builds.md#releases).
 release() {
   (($# == 0)) || die "release takes no arguments"
   local work=$PWD/out/release-build changes kept archive
@@ -87,7 +87,7 @@ current_pins() {
   done
 }
 
-# fetch_pinned ARCH: unpacks them, and ends ./dev unless they are the pinned ones (decision 0153).
+# fetch_pinned ARCH: unpacks them, and ends ./dev unless they are the pinned ones (docs/internals/builds.md#the-archive).
 fetch_pinned() {
   local current others
   current=$(current_pins "$1") || die "can't fetch the archive's programs from Debian unstable"
@@ -95,7 +95,7 @@ fetch_pinned() {
   die "Debian unstable offers these packages, which aren't the ones in $pins:
 $others
 If Debian has updated them, run \`./dev pin\` and commit the change. If they are older than the pins, apt's mirror
-is behind. To rebuild an old release, see docs/reference/archive.md#build-it."
+is behind. To rebuild an old release, see docs/reference/machines.md#build-it."
 }
 
 # Pins the current packages of Debian unstable, for both architectures.

@@ -104,9 +104,9 @@ def check_links(site):
 
 
 def trim_search(path):
-    """Removes decision records and source files from the search's index, where they would crowd out the guides."""
+    """Removes source files from the search's index, where they would crowd out the guides."""
     index = json.loads(path.read_text())
-    index["docs"] = [one for one in index["docs"] if not re.match(r"source/|internals/decisions/\d", one["location"])]
+    index["docs"] = [one for one in index["docs"] if not one["location"].startswith("source/")]
     path.write_text(json.dumps(index))
 
 

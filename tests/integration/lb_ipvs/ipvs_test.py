@@ -229,7 +229,7 @@ class PublishedPorts(Ipvs, published_ports_test.PublishedPorts):
 
 class Strangers(strangers_test.Strangers):
     balancers = ("lb-ipvs",)
-    test_18_the_answer_leaves_by_the_interface_of_the_request = None  # the node's routes decide (decision 0061)
+    test_18_the_answer_leaves_by_the_interface_of_the_request = None  # the node's routes decide
     test_5_a_closed_flow_does_not_wait_behind_a_new_one = None  # lb-ipvs has no table of closed flows
 
     def expect_the_flood_in_the_counters(self):

@@ -103,7 +103,7 @@ class Traffic(contextlib.ExitStack):
 
 
 def restart(node, traffic):
-    """Stops gracefully, as a package upgrade does, so the cluster waits for the node (decisions/0006)."""
+    """Stops gracefully, as a package upgrade does, so the cluster waits for the node."""
     node.stop_skepd()
     node.playground("start")
     eventually(lambda: node.get("/version")["Version"], run(BIN / "skepd-next", "--version").split()[-1], within_s=90)

@@ -1,4 +1,4 @@
-"""Runs tests/support/fakes/csi_plugin.py on a playground as docs/reference/csi.md says: as two global services.
+"""Runs tests/support/fakes/csi_plugin.py on a playground as docs/reference/cluster-volumes.md#csi-plugins says: as two global services.
 
 Its containers borrow Python and the tools for file systems from the machine.
 
