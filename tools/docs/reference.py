@@ -24,8 +24,8 @@ def source(path):
 
 
 def prose(text):
-    """Joins lines, and escapes what Markdown would take for HTML or emphasis."""
-    return re.sub(r"`[^`]*`|[<*]", lambda found: {"<": "&lt;", "*": r"\*"}.get(found[0], found[0]), " ".join(text.split()))
+    """Joins lines, and escapes what Markdown would take for HTML or emphasis. `Code` and an emphasised *word* stay."""
+    return re.sub(r"`[^`]*`|(?<!\S)\*[a-z]+\*|[<*]", lambda found: {"<": "&lt;", "*": r"\*"}.get(found[0], found[0]), " ".join(text.split()))
 
 
 def table(headings, rows):
@@ -116,10 +116,10 @@ def labels():
                            "".join(text for text in texts if '"skep.' in text), re.M)
     sections = {kind: [f"## {heading}"] for kind, (heading, _) in LABEL_KINDS.items()}
     for comment, name in sorted(constants, key=lambda constant: constant[1]):
-        kind, _, rest = prose(comment.replace("// ", "")).partition(": ")
+        kind, _, rest = " ".join(comment.replace("// ", "").split()).partition(": ")
         about, _, example = rest.partition(" Example: ")
         assert kind in LABEL_KINDS, f"begin the comment of {name} with one of {list(LABEL_KINDS)}"
-        sections[kind] += [f"### {name}", about]
+        sections[kind] += [f"### {name}", prose(about)]
         if usage := LABEL_KINDS[kind][1]:
             assert example.startswith(f"{name}="), f"end the comment of {name} with 'Example: {name}=VALUE'"
             sections[kind].append(code("sh", usage.format(example)))
