@@ -2,7 +2,7 @@
 # make.sh NAME: makes the sample NAME with this tree's programs, and records their formats. Run it as root, after `./dev build`.
 #
 # If SKEP names the `skep` of another build, that makes the sample, and no format is recorded. Further arguments are
-# those of cluster.py. See docs/reference/formats.md.
+# those of cluster.py. See CONTRIBUTING.md#change-a-stored-format.
 # SPDX-License-Identifier: Apache-2.0
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
