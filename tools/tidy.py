@@ -7,11 +7,14 @@ table here with their reason, never in the exempted file. Only files that git tr
 
 SPDX-License-Identifier: Apache-2.0
 """
+import contextlib
 import functools
 import os
 import re
 import subprocess
 import sys
+
+from tidy_manual import Manual
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 FILE_LINES_MAX = 800
@@ -197,14 +200,23 @@ def report(path, line, text):
 def tracked_files():
     listed = subprocess.run(["git", "-C", ROOT, "ls-files", "-z", "--cached", "--others", "--exclude-standard"],
                             capture_output=True, check=True).stdout.decode()
-    return sorted(path for path in set(listed.split("\0"))
-                  if path and os.path.isfile(os.path.join(ROOT, path)))
+    paths = []
+    for path in sorted(set(listed.split("\0"))):
+        # Reading each file now keeps its text, in case it is deleted while the checks run.
+        with contextlib.suppress(FileNotFoundError):
+            if os.path.isfile(os.path.join(ROOT, path)):
+                read(path)
+                paths.append(path)
+    return paths
 
 
 @functools.cache
 def read(path):
     with open(os.path.join(ROOT, path), encoding="utf-8", errors="replace") as file:
         return file.read()
+
+
+MANUAL = Manual(ROOT, read, report)
 
 
 def line_at(text, index):
@@ -604,45 +616,6 @@ def check_dead_files(paths):
             report(path, 1, "unused file: nothing includes it")
 
 
-def anchors(text):
-    for heading in re.findall(r"^#+ (.*)$", text, re.M):
-        yield re.sub(r"[^\w\- ]", "", heading.lower()).strip().replace(" ", "-")
-
-
-# What a user needs belongs in the reference. Users' pages link only to the page where contributors begin.
-USERS_PAGES = r"(README|CHANGELOG|SECURITY)\.md|(docs/(?!internals/)|examples/)"
-INTO_INTERNALS = {("README.md", "docs/internals/architecture.md"), ("docs/index.md", "docs/internals/architecture.md")}
-
-
-def check_links(path):
-    text = re.sub(r"^```.*?^```", lambda m: "\n" * m[0].count("\n"), read(path), flags=re.S | re.M)
-    folder = os.path.dirname(path)
-    for found in re.finditer(r"\]\(([^)\s]+)\)", text):
-        target, _, anchor = found[1].partition("#")
-        if re.match(r"[a-z]+:", target):
-            continue
-        line = line_at(text, found.start())
-        full = os.path.normpath(os.path.join(folder, target)) if target else path
-        if not os.path.exists(os.path.join(ROOT, full)):
-            report(path, line, f"broken link: {found[1]}")
-        elif anchor and full.endswith(".md") and anchor not in anchors(read(full)):
-            report(path, line, f"no such heading: {found[1]}")
-        elif full.startswith("docs/internals") and re.match(USERS_PAGES, path) and (path, full) not in INTO_INTERNALS:
-            report(path, line, f"a user's page links to {found[1]}: move what a user needs into docs/reference")
-    for found in re.finditer(r"`((?:core|daemon|cli|features(?!/NAME)|sdk|lib(?!/skep/)|plugins|tests|docs|tools|cmake|web)/[\w./-]*)`", text):
-        if not os.path.exists(os.path.join(ROOT, found[1])):
-            report(path, line_at(text, found.start()), f"no such path: {found[1]}")
-
-
-def check_citations(path):
-    """A source file that cites docs/PAGE.md#anchor must name an existing page and heading."""
-    text = read(path)
-    for found in matches(r"\b(docs/[\w/-]+\.md)#([\w-]+)", text):
-        page, anchor = found.groups()
-        if not os.path.isfile(os.path.join(ROOT, page)) or anchor not in anchors(read(page)):
-            report(path, line_at(text, found.start()), f"no such heading: {found[0]}")
-
-
 def check_text(path):
     text = read(path)
     for pattern, why in FORBIDDEN_TEXT:
@@ -658,7 +631,6 @@ def is_source(path):
 def check_file(path):
     check_text(path)
     if is_source(path):
-        check_citations(path)
         lines = read(path).count("\n")
         if lines > FILE_LINES_MAX:
             report(path, FILE_LINES_MAX, f"a file of {lines} lines; at most {FILE_LINES_MAX}")
@@ -682,7 +654,9 @@ def check_file(path):
     if path.endswith(".proto"):
         check_proto(path)
     if path.endswith(".md"):
-        check_links(path)
+        MANUAL.check_links(path)
+    else:
+        MANUAL.check_citations(path)
 
 
 def check_features(paths):
@@ -714,6 +688,7 @@ def main():
     check_traps(paths)
     check_feature_levels(paths)
     check_units(paths)
+    MANUAL.check_size(paths)
     for line in findings:
         print(line)
     print(f"tidy: {len(paths)} files, {len(findings)} findings")
