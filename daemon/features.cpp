@@ -5,6 +5,7 @@
 #include "features/address/feature.hpp"
 #include "features/backup/feature.hpp"
 #include "features/fence/feature.hpp"
+#include "features/history/feature.hpp"
 #include "features/https/feature.hpp"
 #include "features/image_notices/feature.hpp"
 #include "features/notify/feature.hpp"
@@ -19,7 +20,7 @@ const std::vector<const DaemonFeature*>& daemon_features() {
   static const std::vector<const DaemonFeature*> all = {
       &https::kDaemon,   &backup::kDaemon,   &one_off::kDaemon,       &notify::kDaemon,
       &plugins::kDaemon, &standby::kDaemon,  &image_notices::kDaemon, &address::kDaemon,
-      &fence::kDaemon,   &survival::kDaemon,
+      &fence::kDaemon,   &survival::kDaemon, &history::kDaemon,
   };
   return all;
 }

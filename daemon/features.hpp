@@ -33,6 +33,9 @@ namespace skep::manager {
 class LeaderClient;
 class Queue;
 }  // namespace skep::manager
+namespace skep::store {
+struct Applied;
+}
 
 namespace skep {
 
@@ -65,6 +68,14 @@ struct NodeFolders {
   std::string data, run, programs;
 };
 
+// An event that a feature derives from a committed change. Its action is "create".
+struct FeatureEvent {
+  std::string_view type;  // points to a constant
+  std::string id, name;
+  model::Labels attributes;
+  std::string owner;  // the stack whose scoped users may see it; empty: none
+};
+
 struct DaemonFeature {
   const model::FeatureRules* rules;                           // never null
   const std::initializer_list<api::Route>* routes = nullptr;  // an api::Routes
@@ -82,6 +93,9 @@ struct DaemonFeature {
   // start, and `unavailable` has it tried again.
   boost::asio::awaitable<Status> (*before_start)(
       NodeFolders folders, std::shared_ptr<const agent::Container> container) = nullptr;
+  // Called on each manager for each committed transaction, with the state after it. Must be quick.
+  std::vector<FeatureEvent> (*events_of)(const store::Applied& applied,
+                                         const store::View& view) = nullptr;
 };
 
 // The features of this program: see features.cpp. Tests that link no list get an empty one, from

@@ -1,12 +1,15 @@
-// `skep events`: streams events in real time.
+// `skep events`: streams the timeline in sentences or, with a filter or a format, Docker's events.
 // SPDX-License-Identifier: Apache-2.0
+#include <array>
 #include <cstdio>
+#include <ctime>
 #include <nlohmann/json.hpp>
 
 #include "cli/clock.hpp"
 #include "cli/commands/commands.hpp"
 #include "cli/output/format.hpp"
 #include "cli/values.hpp"
+#include "core/base/printable.hpp"
 #include "core/base/text.hpp"
 #include "core/base/time_text.hpp"
 #include "sdk/os/json.hpp"
@@ -21,7 +24,26 @@ struct EventsOptions {
   std::optional<std::string> format;
 };
 
+std::string local_time(model::WallTime time, const char* layout) {
+  const std::time_t seconds = time.unix_ns / 1'000'000'000;
+  std::tm parts{};
+  std::array<char, 32> text{};
+  localtime_r(&seconds, &parts);
+  return {text.data(), std::strftime(text.data(), text.size(), layout, &parts)};
+}
+
+std::string timeline_line(const Json& event) {
+  const std::string count = text_at(event, "/Actor/Attributes/count");
+  const model::WallTime last = model::time_or_unset(text_at(event, "/Actor/Attributes/last"));
+  std::string line = local_time({integer_at(event, "/timeNano")}, "%Y-%m-%d %H:%M:%S  ") +
+                     text_at(event, "/Actor/Attributes/text");
+  if (!count.empty())
+    line += " (" + count + " times" + (last ? local_time(last, ", until %H:%M:%S") : "") + ")";
+  return model::printable(line);
+}
+
 std::string event_line(const Json& event) {
+  if (text_at(event, "/Type") == "timeline") return timeline_line(event);
   std::string attributes;
   for (const auto& [key, value] : value_at(event, "/Actor/Attributes").items()) {
     if (!value.is_string()) continue;
@@ -46,6 +68,7 @@ Result<std::string> formatted(const Format& layout, Json event) {
 Result<int> watch(const EventsOptions& options, const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const std::string filters, filters_value(options.filters));
   std::string path = "/events?filters=" + filters;
+  if (options.filters.empty() && !options.format) path += "&prefer=timeline";
   for (const auto& [name, value] :
        {std::pair("since", options.since), std::pair("until", options.until)}) {
     if (!value) continue;
@@ -80,7 +103,7 @@ Result<int> watch(const EventsOptions& options, const Daemon& daemon) {
 }  // namespace
 
 void add_event_commands(Command root, const Daemon& daemon) {
-  const Command command = root.command("events", "Get real time events from the server");
+  const Command command = root.command("events", "Show what has happened, and what happens next");
   EventsOptions& options = command.own<EventsOptions>();
   command.filters(options.filters);
   command.text("--since", options.since, "string", "Show all events created since timestamp");

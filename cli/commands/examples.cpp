@@ -37,7 +37,7 @@ skep service rollback web
 # Give a service new tasks, one at a time
 skep service restart web
 # Find an error, also in tasks of last week
-skep service logs --grep 'out of memory' web
+skep service logs --grep 'out of memory' -C 20 web
 # Try a nightly job without waiting for the night
 skep service run report
 # Run five replicas
@@ -274,7 +274,10 @@ skep stop --timeout 60 proxy
 # Wait until a container ends, and print its exit code
 skep wait proxy
 
-# Follow the changes to services, beginning an hour ago
+# See what has happened in the night
+skep events --since 12h --until 0s
+
+# Follow Docker's events about services, beginning an hour ago
 skep events --since 1h --filter type=service
 # On a manager of the Docker Swarm: see what would be moved
 skep import --dry-run

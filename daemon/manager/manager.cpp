@@ -463,6 +463,13 @@ void Manager::on_applied(const store::Applied& applied) {
       options_.cluster_changed();
     if (const auto event = event_of(change, queue_->store(), applied.time)) events_(*event);
   }
+  for (const DaemonFeature* feature : daemon_features()) {
+    if (!feature->events_of) continue;
+    for (const FeatureEvent& one : feature->events_of(applied, queue_->store())) {
+      events_({one.type, Control::ClusterEvent::Action::create, one.id, one.name, one.attributes,
+               applied.time, one.owner});
+    }
+  }
   if (!members_changed) return;
   note_members();
   dispatcher_->on_managers_changed();

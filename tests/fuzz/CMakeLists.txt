@@ -49,10 +49,10 @@ file(GLOB compose_files RELATIVE ${CMAKE_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/compose
 skep_fuzzer(compose compose_fuzz.cpp FILES ${compose_files} LINK skep_model ${SKEP_YAML})
 # A node's answers to a manager's requests.
 set(readers logs/task_line.cpp engine/events.cpp remote/node_client.cpp skep/net.cpp skep/service_stats.cpp
-  status/watch.cpp)
+  handler/event.cpp status/watch.cpp)
 list(TRANSFORM readers PREPEND daemon/api/)
-skep_fuzzer(node node_fuzz.cpp FILES ${readers} tests/unit/api/api_world.cpp
-  LINK skep_api skep_async skep_storage skep_docker_json skep_codec fmt::fmt)
+skep_fuzzer(node node_fuzz.cpp FILES ${readers} features/history/daemon/charts.cpp tests/unit/api/api_world.cpp
+  LINK skep_api skep_daemon_features skep_async skep_storage skep_docker_json skep_codec fmt::fmt)
 # A driver's replies.
 set(readers balancer_driver.cpp config_view.cpp content_driver.cpp network_driver.cpp
   runtime_driver.cpp client.cpp volume_driver.cpp)

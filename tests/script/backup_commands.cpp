@@ -36,6 +36,7 @@
 //   fences | summary CHECK            shows the fences; the summary of a check of the status
 //   shut N | away N                   a node begins to shut down; says that its skepd restarts
 //   force                             the first node forces a new cluster
+//   timeline                          see timeline_command.hpp
 //
 // A command that changes something answers with the tasks that have started, and what they found.
 // SPDX-License-Identifier: Apache-2.0
@@ -53,6 +54,7 @@
 #include "features/fence/rules/orders.hpp"
 #include "features/fence/rules/requests.hpp"
 #include "features/standby/rules/standing.hpp"
+#include "tests/script/timeline_command.hpp"
 #include "tests/script/transcript.hpp"
 #include "tests/sim/data/backups.hpp"
 #include "tests/sim/data/operations.hpp"
@@ -80,6 +82,7 @@ class BackupScript {
     const Words words = model::split(command, ' ');
     if (words[0] == "nodes") return begin(std::stoul(words.at(1)));
     if (!machines_) return "error: `nodes N` comes first\n";
+    if (words[0] == "timeline") return timeline_.run();
     if (const Status done = act(words); !done) say("error: " + done.error().message);
     machines_->settle();
     sim::must(data::check(view()));
@@ -99,6 +102,7 @@ class BackupScript {
     standbys_.emplace(machines_.emplace(nodes)).trace = [this](const std::string& text) {
       say(text);
     };
+    timeline_.follow(world());
     backups_.emplace(*machines_);
     machines_->on_mount = [this](const model::Task& task, const model::Mount&,
                                  const sim::Place& place) {
@@ -440,6 +444,7 @@ class BackupScript {
     }
   }
 
+  TimelineScript timeline_;
   std::optional<sim::Machines> machines_;
   std::optional<sim::Standbys> standbys_;
   std::optional<sim::Backups> backups_;

@@ -53,6 +53,7 @@
 #include "tests/script/notify_command.hpp"
 #include "tests/script/plugin_command.hpp"
 #include "tests/script/status_command.hpp"
+#include "tests/script/timeline_command.hpp"
 #include "tests/script/transcript.hpp"
 #include "tests/script/volume_commands.hpp"
 #include "tests/unit/planner/world.hpp"
@@ -203,12 +204,14 @@ class UpdateScript {
       world_ = std::make_unique<test::World>(number(words));
       volumes_.emplace(*world_);
       data_.emplace(*world_);
+      timeline_.follow(*world_);
       return {};
     }
     if (!world_) return "error: `nodes N` comes first\n";
     if (verb == "https") return https_.run(*world_, words);
     if (verb == "notify") return notify_.run(*world_, words);
     if (verb == "plugin") return plugin_.run(*world_, words);
+    if (verb == "timeline") return timeline_.run();
     if (verb == "tasks") return history();
     if (verb == "claims") return claims();
     if (verb == "status") return show_status(*world_, words);
@@ -482,6 +485,7 @@ class UpdateScript {
     return text;
   }
 
+  TimelineScript timeline_;
   std::unique_ptr<test::World> world_;
   std::optional<VolumeScript> volumes_;
   std::optional<DataScript> data_;

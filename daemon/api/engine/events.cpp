@@ -1,18 +1,18 @@
 // GET /events (`docker events`): streams the past events that this node has kept, then new ones.
+//
+// With `prefer=timeline`, a manager sends only the timeline, and any other node its usual events.
 // SPDX-License-Identifier: Apache-2.0
-#include <nlohmann/json.hpp>
+#include <algorithm>
 
 #include "core/base/time_text.hpp"
 #include "core/rules/files.hpp"
 #include "core/rules/scopes.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/filters.hpp"
-#include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/remote/node_client.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/log.hpp"
-#include "sdk/os/json.hpp"
 
 namespace skep::api {
 namespace {
@@ -24,22 +24,6 @@ namespace {
 
 constexpr std::chrono::seconds kAuditRetryPeriod{2};
 constexpr size_t kAuditLineBytesMax = 64 * 1024;  // far above the longest event
-
-Result<Event> parse_audit_event(std::string_view line) {
-  Event event{.type = kAuditEvent, .scope = "local"};
-  try {
-    const nlohmann::json json = parse_json(line);
-    json.at("Action").get_to(event.action);
-    json.at("Actor").at("ID").get_to(event.id);
-    json.at("Actor").at("Attributes").get_to(event.attributes);
-    json.at("timeNano").get_to(event.time.unix_ns);
-  } catch (const nlohmann::json::exception& wrong) {
-    return fail(ErrorKind::invalid, wrong.what());
-  }
-  if (event.time.unix_ns < 0 || event.time.unix_ns == INT64_MAX)
-    return fail(ErrorKind::invalid, "an event has an impossible time");
-  return event;
-}
 
 struct AuditFeed {
   asio::awaitable<Status> read_to_end() {
@@ -54,7 +38,8 @@ struct AuditFeed {
       if (!piece) co_return Status();
       text += *piece;
       for (size_t end = 0; (end = text.find('\n')) != std::string::npos; text.erase(0, end + 1)) {
-        SKEP_CO_TRY_ASSIGN(Event event, parse_audit_event(text.substr(0, end)));
+        SKEP_CO_TRY_ASSIGN(Event event, parse_event(text.substr(0, end)));
+        event.type = kAuditEvent;
         span.since = event.time + model::Nanoseconds(1);
         reader.add(std::make_shared<const Event>(std::move(event)));
       }
@@ -104,25 +89,6 @@ constexpr std::chrono::seconds kPastAuditsWait{5};
   SKEP_FILE_KINDS(SKEP_FILE_OBJECT_TYPE) \
   "container", "daemon", "image", "network", "node", "plugin", "service", "volume"
 
-std::string line_of(const Event& event) {
-  using Json = nlohmann::ordered_json;
-  Json json = Json::object();
-  if (event.type == "container") {
-    // Legacy fields, for old clients that don't read Action and Actor.
-    json["status"] = event.action;
-    json["id"] = event.id;
-    const auto image = event.attributes.find("image");
-    json["from"] = image == event.attributes.end() ? "" : image->second;
-  }
-  json["Type"] = event.type;
-  json["Action"] = event.action;
-  json["Actor"] = Json{{"ID", event.id}, {"Attributes", Json(event.attributes)}};
-  json["scope"] = event.scope;
-  json["time"] = event.time.unix_ns / 1'000'000'000;
-  json["timeNano"] = event.time.unix_ns;
-  return json_line(json);
-}
-
 bool named(const Filters& filters, std::string_view type, const Event& event) {
   if (!filters.has(type)) return true;
   if (event.type != type) return false;
@@ -133,10 +99,21 @@ bool named(const Filters& filters, std::string_view type, const Event& event) {
   });
 }
 
-bool wanted(const Request& request, const Filters& filters, const Event& event) {
+// The events that a client has asked for, and may see.
+struct EventChoice {
+  bool has(const Event& event) const;
+
+  const Request& request;
+  const Filters& filters;
+  bool only_timeline = false;
+};
+
+bool EventChoice::has(const Event& event) const {
   if (request.principal.scope && !model::covers(*request.principal.scope, event.owner))
     return false;
-  if (event.type == kAuditEvent && !filters.has("type")) return false;
+  if (only_timeline) return event.type == kTimelineEvent;
+  if ((event.type == kAuditEvent || event.type == kTimelineEvent) && !filters.has("type"))
+    return false;
   // Strip the details after the colon, so that event=exec_start matches "exec_start: sh".
   const std::string_view action = std::string_view(event.action).substr(0, event.action.find(':'));
   if (!filters.allows("event",
@@ -150,12 +127,24 @@ bool wanted(const Request& request, const Filters& filters, const Event& event) 
          filters.allows_label("label", event.attributes);
 }
 
-asio::awaitable<void> follow(EventLog::Reader& reader, const Request& request,
-                             const Filters& filters, const EventSpan& span, Exchange& exchange) {
+asio::awaitable<void> follow(EventLog::Reader& reader, const EventChoice& choice,
+                             const EventSpan& span, Exchange& exchange) {
   while (std::optional<Event> event = co_await reader.next(span.until)) {
-    if (!wanted(request, filters, *event) || (span.until && event->time > span.until)) continue;
-    if (!co_await exchange.write(line_of(*event))) co_return;
+    if (!choice.has(*event) || (span.until && event->time > span.until)) continue;
+    if (!co_await exchange.write(event_line(*event))) co_return;
   }
+}
+
+asio::awaitable<Events> past_events(EventLog& log, const EventChoice& choice, EventSpan span) {
+  Events kept;
+  if (!span.since) co_return kept;
+  std::ranges::copy_if(log.kept(), std::back_inserter(kept), [&](const auto& event) {
+    return event->time >= span.since && (!span.until || event->time <= span.until);
+  });
+  if (!log.archive) co_return kept;
+  std::vector<std::string> types = choice.filters.values("type");
+  if (choice.only_timeline) types = {kTimelineEvent};
+  co_return co_await log.archive->past(span, std::move(types), std::move(kept));
 }
 
 Answer events(Context& context, const Request& request, Exchange& exchange) {
@@ -165,14 +154,15 @@ Answer events(Context& context, const Request& request, Exchange& exchange) {
   EventSpan span;
   SKEP_CO_TRY_ASSIGN(span.since, time_query(request, "since", now));
   SKEP_CO_TRY_ASSIGN(span.until, time_query(request, "until", now));
+  const EventChoice choice{request, filters,
+                           request.query_value("prefer") == kTimelineEvent && context.control.store()};
   // Subscribe before copying the retained events, so that none is missed.
   EventLog::Reader reader(context.events);
-  const auto kept = context.events.kept();
+  const Events past = co_await past_events(context.events, choice, span);
   if (!co_await exchange.begin_stream(200, "application/json")) co_return Response::sent();
-  for (const auto& event : kept) {
-    const bool in_time = event->time >= span.since && (!span.until || event->time <= span.until);
-    if (!span.since || !in_time || !wanted(request, filters, *event)) continue;
-    if (!co_await exchange.write(line_of(*event))) co_return Response::sent();
+  for (const auto& event : past) {
+    if (!choice.has(*event)) continue;
+    if (!co_await exchange.write(event_line(*event))) co_return Response::sent();
   }
   async::CoroutineGroup feeds(context.loop.get_executor());
   if (filters.has("type") && filters.allows_equal("type", kAuditEvent) && !request.forwarded &&
@@ -180,7 +170,7 @@ Answer events(Context& context, const Request& request, Exchange& exchange) {
     follow_other_managers(context, request, span, reader, feeds);
   }
   if (span.until && span.until <= now) co_await feeds.done_by(base::mono_time() + kPastAuditsWait);
-  co_await exchange.until_gone(follow(reader, request, filters, span, exchange));
+  co_await exchange.until_gone(follow(reader, choice, span, exchange));
   feeds.cancel();
   co_await feeds.done();
   co_return Response::sent();

@@ -52,6 +52,7 @@ EventLog::~EventLog() {
 void EventLog::add(Event event) {
   const auto shared = std::make_shared<const Event>(std::move(event));
   kept_.push_back(shared);
+  if (archive) archive->add(shared);
   const auto is_audit = [](const auto& one) { return one->type == kAuditEvent; };
   if (is_audit(shared) && audits_kept_ < kKept) {
     ++audits_kept_;

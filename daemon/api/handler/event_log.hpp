@@ -1,6 +1,7 @@
 // Keeps the recent events for `docker events`, and delivers new events to subscribed readers.
 //
 // The last 256 ordinary events and the last 256 audit events are kept, for requests with `since`.
+// An archive may have more.
 // To bound memory, a reader that falls more than kBacklogMax events behind is closed. Its client
 // sees the stream end, and can reconnect with `since`. Runs on the event loop.
 // SPDX-License-Identifier: Apache-2.0
@@ -17,6 +18,7 @@
 
 #include "core/model/objects.hpp"
 #include "daemon/agent/node_events.hpp"
+#include "daemon/api/handler/event.hpp"
 #include "daemon/base/async/signal.hpp"
 #include "daemon/manager/control.hpp"
 
@@ -24,23 +26,15 @@ namespace skep::api {
 
 namespace asio = boost::asio;
 
-struct Event {
-  std::string type;    // "container", "service", ...
-  std::string action;  // "start"
-  std::string id;
-  model::Labels attributes;
-  std::string scope;  // "local" or "swarm"
-  model::WallTime time;
-  std::string owner{};  // the stack whose scoped users may see it; empty: none
-};
-
-// The Type of audit events, which record which user changed what. Docker has no such type.
-inline constexpr char kAuditEvent[] = "audit";
-
-// A range of time. A `since` of zero means from now on, and an `until` of zero means for ever.
-struct EventSpan {
-  model::WallTime since;
-  model::WallTime until;
+// Keeps events for longer than the log does, and across restarts.
+class EventArchive {
+ public:
+  virtual ~EventArchive() = default;
+  // Gets every event, and chooses.
+  virtual void add(std::shared_ptr<const Event> event) = 0;
+  // Merges `kept` with its own events within `span` that have one of these types; none: any.
+  virtual asio::awaitable<Events> past(EventSpan span, std::vector<std::string> types,
+                                       Events kept) = 0;
 };
 
 class EventLog {
@@ -81,6 +75,8 @@ class EventLog {
   const std::deque<std::shared_ptr<const Event>>& kept() const { return kept_; }
   size_t readers() const { return readers_.size(); }
   void end_readers();
+
+  std::unique_ptr<EventArchive> archive;  // a feature may set it
 
  private:
   static constexpr size_t kKept = 256;

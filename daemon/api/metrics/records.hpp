@@ -1,11 +1,12 @@
-// The measurements that a node keeps between requests: usage history, event loop lag and the
-// balancer's traffic counts. All other metrics are read on demand. Runs on the event loop.
+// The measurements that a node keeps between requests: event loop lag and counts of traffic. All other
+// metrics are read on demand. Runs on the event loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
 #include <boost/asio/awaitable.hpp>
+#include <map>
 
-#include "daemon/api/usage/usage_history.hpp"
+#include "core/model/releases.hpp"
 #include "daemon/base/async/name_locks.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/durations.hpp"
@@ -18,7 +19,9 @@ struct Context;
 struct Records {
   explicit Records(boost::asio::any_io_executor loop) : scrapes(std::move(loop)) {}
 
-  UsageHistory usage;
+  // One feature adds the requests that it has counted, and another takes them away.
+  std::map<model::ServiceId, model::RequestCount> requests;
+  uint64_t busy_nano_cpus = 0;  // of the whole machine: see usage/machine_load.hpp
   base::Durations loop_lag;
   netcheck::Traffic traffic;   // the balancer's last answer
   base::MonoTime traffic_due;  // the balancer isn't asked again before this time
@@ -26,8 +29,7 @@ struct Records {
   async::NameLocks scrapes;
 };
 
-// These sample the tasks' usage and the event loop's lag into `context.shared.records` until cancelled.
-boost::asio::awaitable<void> record_usage(Context& context);
+// Samples the event loop's lag into `context.shared.records` until cancelled.
 boost::asio::awaitable<void> record_loop_lag(Context& context);
 
 }  // namespace skep::api

@@ -24,6 +24,7 @@
 #include "daemon/api/server/routing.hpp"
 #include "daemon/api/skep/volume_runner.hpp"
 #include "daemon/api/socket/handover.hpp"
+#include "daemon/api/usage/machine_load.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/async/spawn.hpp"
 #include "daemon/features.hpp"
@@ -180,8 +181,8 @@ asio::awaitable<void> ApiServer::Impl::serve(std::unique_ptr<Stream> stream,
 ApiServer::ApiServer(asio::io_context& loop, manager::Control& control, agent::NodeResources node,
                      drivers::DriverSet& drivers, Options options)
     : impl_(std::make_unique<Impl>(loop, control, node, drivers, std::move(options))) {
-  impl_->recorders.start(record_usage(impl_->context));
   impl_->recorders.start(record_loop_lag(impl_->context));
+  impl_->recorders.start(record_machine_load(impl_->context));
   impl_->recorders.start(run_operations(impl_->context, impl_->recorders));
   for (const DaemonFeature* feature : daemon_features()) {
     if (feature->start_with_api) feature->start_with_api(impl_->context, impl_->recorders);

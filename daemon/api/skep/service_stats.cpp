@@ -7,6 +7,11 @@
 // Network traffic is counted since each task's start. With `service=NAME`, which may be repeated,
 // only those services' nodes are asked. An unknown name is ignored, so that a client can keep
 // polling after a service was removed.
+//
+// GET /skep/v1/load?node=ID.. or ?task=ID.. tells what whole machines or single tasks use now. It leaves out an
+// unknown id, and calls GET /skep/v1/load/node on each node, which answers in the same form:
+//
+//   {ID: {"NanoCPUs": N, "MemoryBytes": N} or {"Error": REASON}}
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <array>
@@ -20,6 +25,8 @@
 #include "daemon/api/handler/lookup.hpp"
 #include "daemon/api/remote/node_client.hpp"
 #include "daemon/api/usage/container_usage.hpp"
+#include "daemon/api/usage/machine_load.hpp"
+#include "daemon/api/usage/stats_poll.hpp"
 #include "daemon/api/views/container_view.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"
@@ -28,145 +35,10 @@
 namespace skep::api {
 namespace {
 
-// --- history
-//
-// CPU and memory use in the last hour, for the web UI's charts. Each node keeps its own samples
-// (second endpoint), and a manager adds them up (first endpoint). AGE is in units of 10 s.
-//
-//   GET /skep/v1/stats/history?service=ID or ?node=ID
-//       {"Times": [UNIX_S..], "NanoCPUs": [N | null..], "MemoryBytes": [..], "Missing": [REASON..]}
-//   GET /skep/v1/stats/history/node?service=ID
-//       [[AGE, NANO_CPUS, MEMORY_BYTES]..] of this node; without a service, of all its tasks
-
-constexpr size_t kHistoryBytesMax = 64 * UsageHistory::kSteps;
-// In a cluster of up to this many nodes, every node is asked for a service's usage history. Asking
-// only the nodes of the service's tasks can miss nodes on which the service ran earlier, because
-// scaling down deletes tasks.
-constexpr size_t kAllAskedMax = 16;
-
-using HistoryRows = std::vector<std::array<uint64_t, 3>>;
-
-using HistorySums = std::map<uint64_t, std::pair<uint64_t, uint64_t>>;  // CPU and memory, by age
-
-// Asks several nodes for statistics, and notes which of them gave none.
-struct StatsPoll {
-  // Requests statistics from `nodes`. Returns an error message for each node that gave none.
-  asio::awaitable<std::vector<std::string>> ask_all(const std::vector<model::NodeId>& nodes) {
-    for (const model::NodeId node : nodes)
-      missing[node] = "node " + node.str() + ": no answer in time";
-    const auto ask_one = [&](size_t at) { return ask(nodes[at]); };
-    co_await for_many_nodes(context, nodes.size(), ask_one);
-    std::vector<std::string> reasons;
-    for (const auto& entry : missing) reasons.push_back(entry.second);
-    co_return reasons;
-  }
-
-  asio::awaitable<void> ask(model::NodeId node) {
-    const Result<std::string> body =
-        co_await fetch_from_node(context, request, node, "GET", target, bytes_max);
-    if (!body) {
-      missing[node] = body.error().message;
-      co_return;
-    }
-    try {
-      add(parse_json(*body));
-      missing.erase(node);
-    } catch (const nlohmann::json::exception&) {
-      missing[node] = "node " + node.str() + ": its statistics are malformed";
-    }
-  }
-
-  Context& context;
-  const Request& request;
-  std::string target;
-  size_t bytes_max;
-  std::function<void(const nlohmann::json&)> add;  // takes one answer; throws if it is malformed
-  std::map<model::NodeId, std::string> missing{};
-};
-
-Answer own_history(Context& context, const Request& request, Exchange&) {
-  HistoryRows rows;
-  for (const auto& one :
-       context.shared.records.usage.samples(std::string(request.query_value("service")))) {
-    rows.push_back(
-        {one.age, static_cast<uint64_t>(one.nano_cpus), static_cast<uint64_t>(one.memory_bytes)});
-  }
-  const nlohmann::json json = rows;
-  co_return Response::json(json_text(json));
-}
-
-// The nodes that may have run a task of `service` in the hour before `now`.
-std::vector<model::NodeId> recent_nodes(const store::View& store, model::ServiceId service,
-                                        model::WallTime now) {
-  std::set<model::NodeId> nodes;
-  store.each_node([&](const store::Row<model::Node>& node) {
-    if (node->status.state == model::NodeState::ready) nodes.insert(node->id);
-  });
-  if (nodes.size() > kAllAskedMax) nodes.clear();
-  store.each_task_of_service(service, [&](const store::Row<model::Task>& task) {
-    const store::Row<model::Node> node = store.node(task->node);
-    if (!node) return;
-    const model::WallTime end = task->ended() ? task->status.applied_at : node->status.down_since;
-    const bool runs = !task->ended() && node->status.state != model::NodeState::down;
-    if (runs || now - end < UsageHistory::kSteps * UsageHistory::kStep) nodes.insert(node->id);
-  });
-  return {nodes.begin(), nodes.end()};
-}
-
-std::string history_text(const HistorySums& sums, const std::vector<std::string>& missing,
-                         model::WallTime now) {
-  const int64_t last_step = model::Nanoseconds(now.unix_ns) / UsageHistory::kStep;
-  nlohmann::json json;
-  for (int64_t age = UsageHistory::kSteps - 1; age >= 0; --age) {
-    const auto found = sums.find(age);
-    const bool known = found != sums.end();
-    json["Times"].push_back((last_step - age) * UsageHistory::kStep.count());
-    json["NanoCPUs"].push_back(known ? nlohmann::json(found->second.first) : nlohmann::json());
-    json["MemoryBytes"].push_back(known ? nlohmann::json(found->second.second) : nlohmann::json());
-  }
-  json["Missing"] = missing;
-  return json_text(json);
-}
-
-Answer sum_history(Context& context, const Request& request, Exchange&) {
-  const std::string_view service = request.query_value("service");
-  const std::string_view node = request.query_value("node");
-  if (service.empty() == node.empty())
-    co_return fail(ErrorKind::invalid, "name either a service or a node: ?service=ID or ?node=ID");
-  if (context.scope && service.empty())
-    co_return fail(ErrorKind::denied, "a node's usage is that of all stacks; name a service");
-  LargeRead read = co_await LargeRead::begin(context);
-  SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
-  const model::WallTime now = context.options.now();
-  std::string target = "/skep/v1/stats/history/node";
-  std::vector<model::NodeId> nodes;
-  const auto choose_nodes = [&]() -> Status {
-    if (service.empty()) return find_node(*store, node).map([&](auto row) { nodes = {row->id}; });
-    SKEP_TRY_ASSIGN(const store::Row<model::Service> row, find_service(*store, service));
-    target += "?service=" + row->id.str();
-    nodes = recent_nodes(*store, row->id, now);
-    return may_ask_nodes(nodes.size(), "use the nodes' metrics");
-  };
-  SKEP_CO_TRY(co_await read.run(choose_nodes));
-  HistorySums sums;
-  const auto add = [&sums](const nlohmann::json& answer) {
-    for (const auto& [age, cpu, memory] : answer.get<HistoryRows>()) {
-      if (age >= UsageHistory::kSteps) continue;
-      sums[age].first += cpu;
-      sums[age].second += memory;
-    }
-  };
-  StatsPoll stats{context, request, target, kHistoryBytesMax, add};
-  const std::vector<std::string> missing = co_await stats.ask_all(nodes);
-  co_return Response::json(history_text(sums, missing, now));
-}
-
-// --- present usage
-
 constexpr std::chrono::milliseconds kServiceStatsInterval{500};
 constexpr size_t kNodeStatsBytesMax = 256 << 10;  // a thousand services
 
-using ServiceSums = std::map<std::string, ContainerUsage::Counters>;  // by name
+using UsageSums = std::map<std::string, ContainerUsage::Counters>;  // by a name or an id
 
 void add_task_usage(const ContainerUsage& before, ContainerUsage now, double seconds,
                     ContainerUsage::Counters& sums) {
@@ -186,13 +58,14 @@ void add_task_usage(const ContainerUsage& before, ContainerUsage now, double sec
   }
 }
 
-Answer measure_services(Context& context, const Request&, Exchange&) {
-  const ContainerRows containers = context.containers.list();
+// Sums the usage of the tasks among `containers` by their value of task_label().
+asio::awaitable<Result<UsageSums>> measure_tasks(Context& context, ContainerRows containers,
+                                                 std::string label) {
   std::map<std::string, std::pair<base::MonoTime, ContainerUsage>> first;  // by container
-  ServiceSums services;
+  UsageSums sums;
   const auto measure = [&] {
     for (const ContainerRow& container : containers) {
-      const std::string name = task_label(*container, "service.name");
+      const std::string name = task_label(*container, label);
       if (name.empty()) continue;
       const base::MonoTime time = base::mono_time();
       const std::optional<ContainerUsage> usage = read_container_usage(*container);
@@ -200,7 +73,7 @@ Answer measure_services(Context& context, const Request&, Exchange&) {
       const auto [before, is_first] = first.try_emplace(container->id, time, *usage);
       if (is_first) continue;
       const std::chrono::duration<double> passed = time - before->second.first;
-      add_task_usage(before->second.second, *usage, passed.count(), services[name]);
+      add_task_usage(before->second.second, *usage, passed.count(), sums[name]);
     }
     return Status();
   };
@@ -208,6 +81,12 @@ Answer measure_services(Context& context, const Request&, Exchange&) {
     if (reading > 0) co_await async::sleep_for(kServiceStatsInterval);
     SKEP_CO_TRY(co_await context.shared.kernel_reads.run(measure));
   }
+  co_return sums;
+}
+
+Answer measure_services(Context& context, const Request&, Exchange&) {
+  SKEP_CO_TRY_ASSIGN(const UsageSums services,
+                     co_await measure_tasks(context, context.containers.list(), "service.name"));
   const nlohmann::json json = services;
   co_return Response::json(json_text(json));
 }
@@ -235,9 +114,9 @@ Answer sum_services(Context& context, const Request& request, Exchange&) {
   };
   SKEP_CO_TRY(co_await read.run(choose_nodes));
   const std::vector<model::NodeId> nodes(chosen.begin(), chosen.end());
-  ServiceSums services;
+  UsageSums services;
   const auto add = [&services](const nlohmann::json& answer) {
-    for (const auto& [service, counters] : answer.get<ServiceSums>()) {
+    for (const auto& [service, counters] : answer.get<UsageSums>()) {
       ContainerUsage::Counters& sum = services[service];
       for (const auto& [name, count] : counters) sum[name] += count;
     }
@@ -250,13 +129,102 @@ Answer sum_services(Context& context, const Request& request, Exchange&) {
   co_return Response::json(json_text(json));
 }
 
+// --- load
+
+constexpr size_t kLoadsAskedMax = 64;  // their nodes are asked within 0.4 s: see wait_to_ask()
+constexpr size_t kLoadBytesMax = 512 * kLoadsAskedMax;
+// `node ls` waits this long for a node that has died, until the leader has declared it down.
+constexpr std::chrono::seconds kNodeLoadWait{1};
+constexpr std::chrono::seconds kTaskLoadWait{3};
+
+Answer own_load(Context& context, const Request& request, Exchange&) {
+  const std::vector<std::string> tasks = request.query_values("task");
+  UsageSums loads;
+  if (tasks.empty()) {
+    ContainerUsage::Counters& load = loads[context.control.membership().node.str()];
+    load["NanoCPUs"] = context.shared.records.busy_nano_cpus;
+    const auto read = [&load] {
+      return read_memory_in_use().map([&load](uint64_t bytes) { load["MemoryBytes"] = bytes; });
+    };
+    SKEP_CO_TRY(co_await context.shared.kernel_reads.run(read));
+  } else {
+    ContainerRows containers = context.containers.list();
+    std::erase_if(containers, [&](const ContainerRow& one) {
+      return std::ranges::count(tasks, task_label(*one, "task.id")) == 0;
+    });
+    SKEP_CO_TRY_ASSIGN(loads, co_await measure_tasks(context, std::move(containers), "task.id"));
+  }
+  const nlohmann::json json = loads;
+  co_return Response::json(json_text(json));
+}
+
+// What one node is asked. It can't speak for other ids than these.
+struct LoadQuestion {
+  std::string target = "/skep/v1/load/node?";
+  std::vector<std::string> ids{};
+};
+
+nlohmann::json load_in(const nlohmann::json& answer, const std::string& id) {
+  try {
+    if (answer.is_object() && !answer.contains(id)) return {{"Error", "it doesn't run there"}};
+    return {{"NanoCPUs", answer.at(id).at("NanoCPUs").get<uint64_t>()},
+            {"MemoryBytes", answer.at(id).at("MemoryBytes").get<uint64_t>()}};
+  } catch (const nlohmann::json::exception&) {
+    return {{"Error", "its node's answer is malformed"}};
+  }
+}
+
+asio::awaitable<void> ask_for_loads(Context& context, const Request& request, model::NodeId node,
+                                    const LoadQuestion& question, nlohmann::json& loads) {
+  for (const std::string& id : question.ids) loads[id]["Error"] = "no answer in time";
+  const Result<std::string> body =
+      co_await fetch_from_node(context, request, node, "GET", question.target, kLoadBytesMax);
+  const nlohmann::json answer = parse_json(body.value_or(""));
+  for (const std::string& id : question.ids) {
+    if (body)
+      loads[id] = load_in(answer, id);
+    else
+      loads[id]["Error"] = body.error().message;
+  }
+}
+
+Answer gather_loads(Context& context, const Request& request, Exchange&) {
+  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
+  const std::vector<std::string> nodes = request.query_values("node");
+  const std::vector<std::string> tasks = request.query_values("task");
+  if (context.scope && !nodes.empty())
+    co_return fail(ErrorKind::denied, "a node's load is that of all stacks; name tasks");
+  if ((!nodes.empty() && !tasks.empty()) || nodes.size() + tasks.size() > kLoadsAskedMax)
+    co_return fail(ErrorKind::invalid,
+                   "name either nodes or tasks, and at most " + std::to_string(kLoadsAskedMax));
+  std::map<model::NodeId, LoadQuestion> questions;
+  for (const std::string& id : nodes) {
+    if (const auto node = store->node(model::NodeId::parse(id).value_or(model::NodeId())))
+      questions[node->id].ids.push_back(id);
+  }
+  for (const std::string& id : tasks) {
+    const auto task = store->task(model::TaskId::parse(id).value_or(model::TaskId()));
+    if (!task || !task->node) continue;
+    questions[task->node].ids.push_back(id);
+    questions[task->node].target += "task=" + task->id.str() + "&";
+  }
+  nlohmann::json loads = nlohmann::json::object();
+  const auto ask = [&](size_t at) {
+    const auto one = std::next(questions.begin(), static_cast<ptrdiff_t>(at));
+    return ask_for_loads(context, request, one->first, one->second, loads);
+  };
+  co_await for_many_nodes(context, questions.size(), ask,
+                          tasks.empty() ? kNodeLoadWait : kTaskLoadWait);
+  co_return Response::json(json_text(loads));
+}
+
 }  // namespace
 
 const Routes kServiceStatsRoutes = {
+    {"GET", "/skep/v1/load", &gather_loads, kStackRead},
+    {"GET", "/skep/v1/load/node", &own_load, Role::read},
     {"GET", "/skep/v1/stats", &sum_services, kStackRead, Fresh::required},
     {"GET", "/skep/v1/stats/node", &measure_services, Role::read},
-    {"GET", "/skep/v1/stats/history", &sum_history, kStackRead, Fresh::preferred},
-    {"GET", "/skep/v1/stats/history/node", &own_history, Role::read},
 };
 
 }  // namespace skep::api

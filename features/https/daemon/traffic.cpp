@@ -121,6 +121,11 @@ class Visitors {
         continue;
       }
       if (traffic.is_refusing) change.services.push_back(name);
+      if (traffic.requests > 0) {
+        model::RequestCount& counted = context_.shared.records.requests[service->id];
+        counted.requests += traffic.requests;
+        counted.failures += traffic.failures;
+      }
       if (cluster->feature_level < model::FeatureLevel::releases) continue;
       // The period in which a revision begins has the former one's requests too.
       const auto revision = store::recent_revision(store, *service, begun);

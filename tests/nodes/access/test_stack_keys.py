@@ -41,12 +41,13 @@ POST:/skep/v1/services/{id}/run POST:/skep/v1/stacks/{name}/deploy POST:/skep/v1
 POST:/skep/v1/stacks/{name}/stop POST:/skep/v1/stacks/{name}/start GET:/skep/v1/stacks/{name}/history
 DELETE:/skep/v1/stacks/{name}/volumes POST:/skep/v1/compose GET:/skep/v1/volume-records GET:/skep/v1/https
 POST:/skep/v1/services/{id}/one-off GET:/skep/v1/standbys GET:/skep/v1/progress POST:/skep/v1/stacks/{name}/backup
-GET:/skep/v1/task-logs GET:/skep/v1/blobs/{digest}
+GET:/skep/v1/load GET:/skep/v1/task-logs GET:/skep/v1/blobs/{digest}
 """.split()
 CLOSED = """
 GET:/skep/v1/proof POST:/swarm/init POST:/swarm/join POST:/swarm/leave GET:/swarm POST:/swarm/update GET:/swarm/unlockkey
 POST:/swarm/unlock POST:/nodes/{id}/update DELETE:/nodes/{id} POST:/services/create GET:/containers/json GET:/skep/v1/logs
-GET:/skep/v1/stats/node GET:/skep/v1/stats/history/node GET:/skep/v1/status/node GET:/images/json POST:/images/create
+GET:/skep/v1/stats/node GET:/skep/v1/stats/history/node GET:/skep/v1/timeline/node
+GET:/skep/v1/status/node GET:/images/json POST:/images/create
 GET:/images/{name...}/json DELETE:/images/{name...} POST:/auth POST:/networks/create POST:/networks/prune
 POST:/networks/{id}/connect POST:/networks/{id}/disconnect POST:/configs/create POST:/configs/{id}/update POST:/secrets/create
 POST:/secrets/{id}/update POST:/skep/v1/net/check POST:/skep/v1/net/audit POST:/skep/v1/session/renew POST:/skep/v1/net/trace
@@ -54,6 +55,7 @@ PUT:/volumes/{name} POST:/skep/v1/volumes/{name}/release POST:/skep/v1/volumes/{
 DELETE:/skep/v1/volumes/{name}/snapshots/{snapshot} POST:/volumes/create POST:/volumes/prune DELETE:/volumes/{name...}
 POST:/skep/v1/snapshot/save POST:/skep/v1/snapshot/restore GET:/skep/v1/plugins POST:/skep/v1/plugins/reload
 GET:/skep/v1/plugins/{name} POST:/skep/v1/plugins/{name}/reload POST:/skep/v1/plugins/{name}/log-level GET:/plugins
+GET:/skep/v1/load/node GET:/skep/v1/survival
 GET:/skep/v1/drivers GET:/skep/v1/plugins/{name}/logs GET:/skep/v1/installed-plugins/{name} PUT:/skep/v1/installed-plugins/{name}
 DELETE:/skep/v1/installed-plugins/{name} POST:/skep/v1/installed-plugins/{name}/resume POST:/skep/v1/installed-plugins/{name}/rollback
 GET:/plugins/{name...}/json GET:/skep/v1/users POST:/skep/v1/users/{name} POST:/skep/v1/users/{name}/grant

@@ -51,10 +51,10 @@ form_the_cluster() {
   local line old
   line=$(type 1 swarm init --advertise-addr 10.77.0.11 | tee "$scratch/init" | join_line)
   says '^Swarm initialized: current node \([0-9a-z]{25}\) is now a manager\.$' cat "$scratch/init"
-  says '^ID +HOSTNAME +STATUS +AVAILABILITY +MANAGER STATUS +ENGINE VERSION$' type 1 node ls
-  says "^[0-9a-z]{25} \* +${prefix}1 +Ready +Active +Leader +[0-9.]+(-rc[0-9]+)?$" type 1 node ls
+  says '^ID +HOSTNAME +STATUS +AVAILABILITY +MANAGER STATUS +ENGINE VERSION +CPU +MEMORY$' type 1 node ls
+  says "^[0-9a-z]{25} \* +${prefix}1 +Ready +Active +Leader +[0-9.]+(-rc[0-9]+)? +[0-9]+% of " type 1 node ls
   says '^This node joined a swarm as a worker\.$' paste 2 "$line"
-  wait_until 5 node_shows "^[0-9a-z]{25}   +${prefix}2 +Ready +Active +[0-9.]+(-rc[0-9]+)?$"
+  wait_until 5 node_shows "^[0-9a-z]{25}   +${prefix}2 +Ready +Active +[0-9.]+(-rc[0-9]+)? +[0-9]+% of "
   refuses 'not a swarm manager' type 2 node ls
 
   expect "$line" join_line < <(type 1 swarm join-token worker)
@@ -128,8 +128,8 @@ look_at_it() {
   says '^Status: Downloaded newer image for busybox:1.28.3$' cat "$scratch/pull"
   says '^Status: Image is up to date for busybox:1.28.3$' type "$node" pull busybox:1.28.3
   says '^busybox +1\.28\.3 ' type "$node" images
-  says ' service create .*name=web_server' type 1 events --since 10m --until "$(date +%s.%N)"
-  says ' container start .*name=web_server\.' type "$node" events --since 10m --until "$(date +%s.%N)"
+  says ' service create .*name=web_server' type 1 events -f scope=swarm --since 10m --until "$(date +%s.%N)"
+  says ' container start .*name=web_server\.' type "$node" events -f type=container --since 10m --until "$(date +%s.%N)"
   type 1 service create -d --name talker -e NOT_SET_HERE busybox:1.28.3 sh -c 'echo to out; echo to err >&2; sleep 1000' >/dev/null
   wait_until 10 says '1/1' type 1 service ls -f name=talker --format '{{.Replicas}}'
   node=$(type 1 service ps --format '{{.Node}}' talker)
@@ -213,7 +213,7 @@ find_it() {
   names_lead_to_my_web
   says '^Networks: myapp_net $' type 1 service inspect --pretty my_web
   says '"Name": "test\.1\.' type "$(node_of test)" network inspect myapp_net
-  says ' network create .*name=myapp_net' type 1 events --since 10m --until "$(date +%s.%N)"
+  says ' network create .*name=myapp_net' type 1 events -f scope=swarm --since 10m --until "$(date +%s.%N)"
 }
 
 # Counts my_web's replicas whose desired and actual state is running, by image: "3 httpd:2.4.35".

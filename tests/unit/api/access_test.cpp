@@ -21,13 +21,15 @@ constexpr char kOpenToRead[] = R"(
   GET:/containers/{id}/stats POST:/containers/{id}/wait GET:/images/json GET:/images/{name...}/json
   GET:/networks GET:/networks/{id} GET:/volumes GET:/volumes/{name...} GET:/configs GET:/configs/{id}
   GET:/skep/v1/watch GET:/skep/v1/status GET:/skep/v1/status/node GET:/skep/v1/stacks/{name}/history
+  GET:/skep/v1/load GET:/skep/v1/load/node GET:/skep/v1/survival
   GET:/skep/v1/placement-groups GET:/skep/v1/volume-records GET:/skep/v1/backups
   GET:/skep/v1/backups/volumes GET:/skep/v1/drivers GET:/skep/v1/standbys GET:/skep/v1/addresses GET:/skep/v1/progress
   GET:/skep/v1/volume-nodes POST:/skep/v1/ui/links POST:/skep/v1/ui/logout POST:/skep/v1/ui/tickets
   POST:/skep/v1/ui/connections
   GET:/secrets GET:/secrets/{id} GET:/plugins GET:/plugins/{name...}/json GET:/skep/v1/plugins
   GET:/skep/v1/images GET:/skep/v1/https GET:/skep/v1/logs GET:/skep/v1/stats GET:/skep/v1/stats/node
-  GET:/skep/v1/stats/history GET:/skep/v1/stats/history/node GET:/metrics GET:/metrics/cadvisor
+  GET:/skep/v1/stats/history GET:/skep/v1/stats/history/node GET:/skep/v1/timeline/node
+  GET:/metrics GET:/metrics/cadvisor
 )";
 constexpr char kOpenToDeploy[] = R"(
   POST:/services/create POST:/services/{id}/update DELETE:/services/{id}

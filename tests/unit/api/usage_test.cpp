@@ -9,7 +9,6 @@
 
 #include "daemon/api/usage/container_usage.hpp"
 #include "daemon/api/usage/process_table.hpp"
-#include "daemon/api/usage/usage_history.hpp"
 #include "tests/unit/temporary_folder.hpp"
 
 namespace skep::api::test {
@@ -92,35 +91,6 @@ TEST_CASE("a process id that another container has taken shows nothing") {
   files.put("/proc/7/cgroup", "0::/skep/decade\n");
   CHECK_FALSE(read_container_usage(files.container, UsageDetail::all, files.root).has_value());
   CHECK_FALSE(read_container_pids(files.container, files.root).has_value());
-}
-
-TEST_CASE("the history adds up a service's tasks, leaves gaps, and forgets after an hour") {
-  constexpr auto kStep = UsageHistory::kStep;
-  UsageHistory history;
-  history.record({{"old", "web", 9000, 1}}, kStep);
-  CHECK(history.samples("web").empty());
-  history.record({{"old", "web", 9100, 1}, {"new", "web", 50, 2}, {"other", "db", 0, 4}},
-                 2 * kStep);
-  CHECK(history.samples("web").at(0).nano_cpus == 15);
-  CHECK(history.samples("web").at(0).memory_bytes == 3);
-  CHECK(history.samples("").at(0).memory_bytes == 7);
-  history.record({}, (UsageHistory::kSteps + 1) * kStep);
-  CHECK(history.samples("web").at(0).age == UsageHistory::kSteps - 1);
-  history.record({}, (UsageHistory::kSteps + 2) * kStep);
-  CHECK(history.samples("web").empty());
-  CHECK(history.samples("").size() == 2);
-}
-
-TEST_CASE("a full history forgets a service that has ended") {
-  UsageHistory history;
-  history.record({}, UsageHistory::kStep);
-  history.record({{"one", "ended"}}, 2 * UsageHistory::kStep);
-  std::vector<UsageHistory::Reading> many;
-  while (many.size() < UsageHistory::kServicesMax)
-    many.push_back({"", std::to_string(many.size())});
-  history.record(many, 3 * UsageHistory::kStep);
-  CHECK(history.samples("ended").empty());
-  CHECK(history.samples("0").size() == 1);
 }
 
 TEST_CASE("top keeps the container's rows of ps, with whole commands") {

@@ -50,7 +50,8 @@ void World::commit(store::Draft& draft) {
   const Status planned = planner_.run(draft, now_);
   SKEP_ASSERT(planned.has_value(), "the modules come to rest");
   if (draft.empty()) return;
-  store_.apply(++index_, draft.transaction(now_));
+  const store::Applied applied = store_.apply(++index_, draft.transaction(now_));
+  if (on_applied) on_applied(applied);
 }
 
 void World::conclude(store::Draft& draft) {

@@ -3,6 +3,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <functional>
 #include <map>
 #include <string>
 #include <type_traits>
@@ -151,6 +152,8 @@ class World {
       pass(std::chrono::seconds(1));
     }
   }
+
+  std::function<void(const store::Applied&)> on_applied;
 
  private:
   void admit();
