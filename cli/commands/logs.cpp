@@ -31,7 +31,8 @@ struct LogOptions {
   std::optional<std::string> since;
   std::optional<std::string> until;
   std::optional<std::string> tail;
-  std::optional<std::string> grep;  // for services only
+  std::optional<std::string> grep;  // this and the next are for services only
+  std::optional<uint64_t> around;
 
   void declare(const Command& command) {
     command.flag("-f,--follow", follow, "Follow log output");
@@ -52,6 +53,9 @@ struct LogOptions {
     if (timestamps) out += "&timestamps=1";
     if (details) out += "&details=1";
     if (grep) out += "&grep=" + url_escape(*grep);
+    if (around && !grep)
+      return fail(ErrorKind::invalid, "-C shows the lines around a match, so it needs --grep");
+    if (around) out += "&context=" + std::to_string(*around);
     if (since) {
       SKEP_TRY_ASSIGN(const std::string moment, parse_moment(*since, now()));
       out += "&since=" + moment;
@@ -142,6 +146,8 @@ Action declare_service_logs(const Command& command, const Daemon& daemon) {
   LogOptions& options = command.own<LogOptions>();
   options.declare(command);
   command.text("--grep", options.grep, "string", "Show only the lines with this text, in any case");
+  command.number("-C,--grep-context", options.around,
+                 "Also show this many lines of the task before and after each match");
   command.flag("--raw", options.raw, "Do not put the task and node before each line");
   command.flag("--no-resolve", options.no_resolve, "Show ids instead of names");
   command.flag("--no-task-ids", options.no_task_ids, "Leave out the tasks' ids");

@@ -309,12 +309,21 @@ class Reader {
     return open(files[back + 1 >= files.size() ? 0 : files.size() - 1 - back]);
   }
 
-  // Seeks to `bytes` before the end of the file. Returns false if the file is compressed or not
-  // longer than that. If this lands inside a record, the fragment is skipped as invalid JSON.
-  bool skip_to_last(off_t bytes) {
+  // Seeks to `bytes` before the offset `end`, or else before the end of the file. Returns false if the file is
+  // compressed or has no such place. If this lands inside a record, the fragment is skipped as invalid JSON.
+  bool skip_to_last(off_t bytes, std::optional<off_t> end) {
     struct stat about {};
-    return !unpacked_ && fstat(file_->get(), &about) == 0 && about.st_size > bytes &&
-           lseek(file_->get(), about.st_size - bytes, SEEK_SET) > 0;
+    if (unpacked_ || fstat(file_->get(), &about) != 0) return false;
+    const off_t offset = std::min(about.st_size, end.value_or(about.st_size)) - bytes;
+    return offset > 0 && lseek(file_->get(), offset, SEEK_SET) > 0;
+  }
+
+  // Says where seek() goes for `time`: how many files before the newest, and to which offset.
+  bool locate(model::WallTime time, size_t* back, std::optional<off_t>* offset) {
+    if (!seek(time)) return false;
+    *back = next_files().size();
+    *offset = lseek(file_->get(), 0, SEEK_CUR);
+    return true;
   }
 
   // Goes to a place before the first line of the time `since` or later, and near it. Returns false if there is no file.
@@ -541,7 +550,12 @@ asio::awaitable<Result<uint64_t>> find_last(Reader& reader, const std::string& f
     uint64_t lines_before = 0;
   };
   off_t bytes = kTailBytesFirst;
-  for (size_t back = 0;;) {
+  size_t first_back = 0;
+  std::optional<off_t> end;
+  if (query.until) {
+    SKEP_CO_TRY(co_await reader.on_disk(&Reader::locate, query.until, &first_back, &end));
+  }
+  for (size_t back = first_back;;) {
     Choice choice(query);
     std::deque<Mark> marks;
     const auto mark = [&] {
@@ -556,11 +570,11 @@ asio::awaitable<Result<uint64_t>> find_last(Reader& reader, const std::string& f
       is_before_since |=
           query.since && !lines.empty() && lines.front().time < query.since + -kClockSlack;
       for (const LogLine& line : lines) choice.takes(line);
-      co_return true;
+      co_return !query.until || lines.empty() || lines.back().time <= query.until;
     };
     SKEP_CO_TRY_ASSIGN(const bool opened, co_await reader.on_disk(&Reader::open_back, back));
     if (!opened) co_return 0;  // there is no log yet
-    const bool skipped = back == 0 && reader.skip_to_last(bytes);
+    const bool skipped = back == first_back && reader.skip_to_last(bytes, end);
     mark();
     SKEP_CO_TRY(co_await drain(reader, look, mark));
     for (const LogLine& line : reader.unfinished()) choice.takes(line);
@@ -570,7 +584,7 @@ asio::awaitable<Result<uint64_t>> find_last(Reader& reader, const std::string& f
         is_before_since || (choice.count() >= kStreams && choice.count() - kStreams >= count);
     if (!enough && (skipped || back + 1 < log_files(folder).size())) {
       if (skipped) bytes *= 8;
-      if (!skipped) back = 2 * back + 1;
+      if (!skipped) back += back - first_back + 1;
       continue;
     }
     reader.go_to(marks.front().place);

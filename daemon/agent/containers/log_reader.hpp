@@ -13,9 +13,9 @@
 // pieces of that size, and only the first has LogLine::begins set.
 //
 // For `--tail`, lines are counted first and then read again, to avoid buffering them. Counting
-// starts near the end, and restarts further back if it finds too few. Without `--follow`, the
-// caller gets the log as of the request, plus at most one chunk. `--since` searches by halves, which
-// takes the times to be in order, as `--until` does.
+// starts near the end, or near `--until`, and restarts further back if it finds too few. Without
+// `--follow`, the caller gets the log as of the request, plus at most one chunk. `--since` and
+// `--until` search by halves, which takes the times to be in order.
 //
 // The log can grow after the container exits, because the writer process lags slightly. A reader
 // therefore waits, for a limited time, until the file has no writer (detected with F_SETLEASE). The

@@ -28,8 +28,6 @@ Result<agent::LogQuery> parse_log_query(const Request& request, model::WallTime 
   SKEP_TRY_ASSIGN(query.since, time_query(request, "since", now));
   SKEP_TRY_ASSIGN(query.until, time_query(request, "until", now));
   query.former = request.query_flag("former");
-  query.grep = model::lower_case(request.query_value("grep"));
-  if (query.grep.size() > 256) return fail(ErrorKind::invalid, "query grep: at most 256 bytes");
   return query;
 }
 
@@ -40,7 +38,6 @@ std::string log_query_text(const agent::LogQuery& query) {
   if (query.since) text += "&since=" + model::time_text(query.since);
   if (query.until) text += "&until=" + model::time_text(query.until);
   if (query.former) text += "&former=1";
-  if (!query.grep.empty()) text += "&grep=" + model::url_escape(query.grep);
   return text;
 }
 

@@ -3,7 +3,7 @@
 // containers on this node, merged by time, in the binary format of task_line.hpp.
 //
 // With `former`, it also has the logs that this node keeps of tasks whose containers are gone. With
-// `grep`, it has only the lines with that text.
+// `grep`, it has only the lines with that text, and `context` lines around each (log_search.hpp).
 //
 // With `follow`, containers that appear later are included from their first line. The stream ends
 // once all containers have exited; the manager asks again when the node gets another task.
@@ -17,6 +17,7 @@
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/logs/log_format.hpp"
 #include "daemon/api/logs/log_merge.hpp"
+#include "daemon/api/logs/log_search.hpp"
 #include "daemon/api/views/container_view.hpp"
 
 namespace skep::api {
@@ -25,11 +26,12 @@ namespace {
 // A container's last line may be logged up to this long after its exit.
 constexpr std::chrono::seconds kLoggerLagMax{10};
 
-// Returns a sink that passes a task's lines to `queue`, if they have the text `grep`.
-auto line_sink(LogMerge::Queue& queue, model::TaskId task, std::string grep, model::Labels more) {
-  return [&queue, task, grep, more](std::span<agent::LogLine> lines) -> asio::awaitable<bool> {
-    for (agent::LogLine& read : lines) {
-      if (!grep.empty() && model::lower_case(read.text).find(grep) == std::string::npos) continue;
+// Returns a sink that passes to `queue` those lines of a task that `excerpts` picks.
+agent::LogSink line_sink(LogMerge::Queue& queue, model::TaskId task, LogExcerpts excerpts,
+                         model::Labels more) {
+  return [&queue, task, excerpts,
+          more](std::span<agent::LogLine> lines) mutable -> asio::awaitable<bool> {
+    for (agent::LogLine& read : excerpts.pick(lines)) {
       TaskLine line{read.is_stderr ? TaskLine::Kind::err : TaskLine::Kind::out,
                     std::max(read.time, model::WallTime()), task, std::move(read.text)};
       if (!read.attrs.empty()) line.details = log_details(read.attrs);
@@ -44,21 +46,22 @@ auto line_sink(LogMerge::Queue& queue, model::TaskId task, std::string grep, mod
 // Reads the former logs of one slot in turn. Their tasks ran one after another, and may be thousands.
 asio::awaitable<Status> read_former_lines(agent::Containers& containers,
                                           std::vector<agent::FormerLog> logs, agent::LogQuery query,
-                                          LogMerge::Queue& queue) {
+                                          LogSearch search, LogMerge::Queue& queue) {
   for (const agent::FormerLog& log : logs) {
     const model::Labels slot = {{"skep.slot", std::to_string(log.slot)}};
-    const auto sink = line_sink(queue, log.task, query.grep, slot);
+    const agent::LogSink sink =
+        line_sink(queue, log.task, LogExcerpts(search, query.readers), slot);
     SKEP_CO_TRY(co_await containers.read_former(log, query, sink));
   }
   co_return Status();
 }
 
 asio::awaitable<Status> read_task_lines(agent::Containers& containers, ContainerRow container,
-                                        model::TaskId task, agent::LogQuery query,
+                                        model::TaskId task, agent::LogQuery query, LogSearch search,
                                         LogMerge::Queue& queue) {
   SKEP_CO_TRY(check_keeps_logs(*container));
   query.caught_up = [&queue] { queue.go_live(); };
-  const auto sink = line_sink(queue, task, query.grep, {});
+  const agent::LogSink sink = line_sink(queue, task, LogExcerpts(search, query.readers), {});
   const Status outcome = co_await containers.logs(container->id, std::move(query), sink);
   // A container that was removed meanwhile has no log any more, which is no error.
   if (outcome || outcome.error().kind == ErrorKind::not_found) co_return Status();
@@ -67,13 +70,14 @@ asio::awaitable<Status> read_task_lines(agent::Containers& containers, Container
 
 class NodeLogFeed final : public LogFeed {
  public:
-  NodeLogFeed(Context& context, const Request& request, agent::LogQuery query,
+  NodeLogFeed(Context& context, const Request& request, agent::LogQuery query, LogSearch search,
               std::vector<agent::FormerLog> former)
       : containers_(context.containers),
         principal_(request.principal),
         service_(request.query_value("service")),
         task_(request.query_value("task")),
         query_(std::move(query)),
+        search_(std::move(search)),
         asked_at_(context.options.now()) {
     for (agent::FormerLog& log : former) {
       if (log.written_at + kLoggerLagMax >= query_.since &&
@@ -92,7 +96,7 @@ class NodeLogFeed final : public LogFeed {
     for (const auto& entry : std::exchange(former_, {})) {
       merge.add({.task = entry.second.front().task},
                 [this, logs = entry.second, query = query_](LogMerge::Queue& queue) {
-                  return read_former_lines(containers_, logs, query, queue);
+                  return read_former_lines(containers_, logs, query, search_, queue);
                 });
     }
     std::set<std::string> present;
@@ -105,7 +109,7 @@ class NodeLogFeed final : public LogFeed {
       if (known_.contains(container->id) || ended_before(*container, query_.since)) continue;
       merge.add({.task = *task},
                 [this, container, of = *task, query = query_](LogMerge::Queue& queue) {
-                  return read_task_lines(containers_, container, of, query, queue);
+                  return read_task_lines(containers_, container, of, query, search_, queue);
                 });
     }
     known_ = std::move(present);
@@ -114,7 +118,10 @@ class NodeLogFeed final : public LogFeed {
   }
 
   void print(TaskLine& line, std::string* bytes) override {
-    if (line.kind == TaskLine::Kind::history_end) line.time = asked_at_;
+    if (line.kind == TaskLine::Kind::history_end) {
+      line.time = asked_at_;
+      line.text = kKnowsLogSearch;
+    }
     encode_task_line(line, bytes);
   }
 
@@ -131,6 +138,7 @@ class NodeLogFeed final : public LogFeed {
   const std::string service_;
   const std::string task_;
   agent::LogQuery query_;  // for the next container
+  const LogSearch search_;
   const model::WallTime asked_at_;
   bool begun_ = false;
   std::set<std::string> known_;                               // ids of containers
@@ -139,13 +147,14 @@ class NodeLogFeed final : public LogFeed {
 
 Answer send_node_logs(Context& context, const Request& request, Exchange& exchange) {
   SKEP_CO_TRY_ASSIGN(agent::LogQuery query, parse_log_query(request, context.options.now()));
+  SKEP_CO_TRY_ASSIGN(LogSearch search, LogSearch::parse(request));
   const auto service = model::ServiceId::parse(request.query_value("service"));
   if (!service) co_return fail(ErrorKind::invalid, "query service: not the id of a service");
   std::vector<agent::FormerLog> former;
   if (query.former) {
     SKEP_CO_TRY_ASSIGN(former, co_await context.containers.former_logs(*service));
   }
-  NodeLogFeed feed(context, request, std::move(query), std::move(former));
+  NodeLogFeed feed(context, request, std::move(query), std::move(search), std::move(former));
   const bool begun = co_await exchange.begin_stream(200, "application/octet-stream");
   if (begun) co_await LogMerge::send(feed, exchange);
   co_return Response::sent();

@@ -2,7 +2,8 @@
 // that has any of the tasks (node_logs.cpp), and merges the responses by time.
 //
 // GET /skep/v1/task-logs serves `skep`. It merges the logs of each service or task that a parameter `of` names, always
-// in frames. `origin` is names, ids or none, and `id-digits` says how much of a task's id that shows.
+// in frames. `origin` is names, ids or none, and `id-digits` says how much of a task's id that shows. With `missing`, an error
+// frame comes whenever the set of missing logs may have changed. It names them all, or is empty, and the stream goes on.
 //
 // A node that can't answer doesn't delay the others. It is reported in an error at the end of the
 // stream or, with `follow`, in an extra log line. With `follow` the manager also polls the store:
@@ -22,6 +23,7 @@
 #include <boost/asio/use_awaitable.hpp>
 #include <list>
 #include <map>
+#include <set>
 #include <utility>
 
 #include "core/base/printable.hpp"
@@ -33,6 +35,7 @@
 #include "daemon/api/logs/line_origins.hpp"
 #include "daemon/api/logs/log_format.hpp"
 #include "daemon/api/logs/log_merge.hpp"
+#include "daemon/api/logs/log_search.hpp"
 #include "daemon/api/remote/node_client.hpp"
 #include "daemon/base/async/spawn.hpp"
 #include "daemon/base/clock.hpp"
@@ -43,7 +46,33 @@ namespace {
 constexpr std::chrono::seconds kLogRetryPause{1};
 constexpr std::chrono::seconds kLogOrderWaitMax{10};  // for a silent node; then the others go ahead
 constexpr std::chrono::minutes kLogSilenceMax{5};     // --since may search a large log
-constexpr size_t kLogProblemsBytesMax = 4 << 10;      // of the error that lists all missing logs
+
+// The reasons why logs are missing from an answer. Nodes supply some of them, so their size and number are bounded.
+class MissingLogs {
+ public:
+  void add(std::string_view reason) {
+    if (reasons_.size() < kReasonsMax) reasons_.insert(shown(reason));
+  }
+  void remove(std::string_view reason) { reasons_.erase(shown(reason)); }
+  // Empty if nothing is missing.
+  std::string text() const {
+    std::string list;
+    for (const std::string& reason : reasons_) {
+      const bool is_full = list.size() >= kListBytesMax;
+      model::append_item(list, "; ", is_full ? "..." : reason);
+      if (is_full) break;
+    }
+    return list.empty() ? "" : "the logs are incomplete: " + list;
+  }
+
+ private:
+  static constexpr size_t kReasonsMax = 1024, kReasonBytesMax = 512, kListBytesMax = 4 << 10;
+  static std::string shown(std::string_view reason) {
+    return model::printable(reason.substr(0, kReasonBytesMax));
+  }
+
+  std::set<std::string> reasons_;
+};
 
 struct LogSubject {
   model::ServiceId service;
@@ -117,30 +146,30 @@ asio::awaitable<void> outlast_silence(LogMerge::Queue& queue) {
 
 // Reads the next piece of a node's past log lines. It needs a timeout, because past lines are
 // merged strictly by time, so the lines of all other nodes wait for this read.
-asio::awaitable<Result<std::optional<std::string>>> read_old_lines(model::NodeId node,
+asio::awaitable<Result<std::optional<std::string>>> read_old_lines(std::string node_name,
                                                                    NodeReply& reply,
                                                                    LogMerge::Queue& queue) {
   using namespace asio::experimental::awaitable_operators;
   auto first = co_await (reply.read() || outlast_silence(queue));
   if (first.index() == 0) co_return std::move(std::get<0>(first));
-  co_return fail(ErrorKind::unavailable, "node " + node.str() + ": no line within 5 minutes");
+  co_return fail(ErrorKind::unavailable, node_name + ": no line within 5 minutes");
 }
 
 // The sources of one subject.
 class SubjectFeed {
  public:
-  // `problems` gets a sentence for each log that is missing.
   SubjectFeed(Context& context, const Request& request, LogSubject subject, agent::LogQuery query,
-              std::string& problems)
+              LogSearch search, MissingLogs& missing)
       : context_(context),
         request_(request),
         subject_(subject),
         query_(std::move(query)),
-        problems_(problems) {}
+        search_(std::move(search)),
+        missing_(missing) {}
 
   asio::awaitable<bool> add_sources(LogMerge& merge);
-  // Prepares a line for the client. Returns false if it is to be left out.
-  bool amend(TaskLine& line);
+  // Prepares a line for the client. A problem becomes a warning.
+  void amend(TaskLine& line);
   // Finds the nodes that may have the requested logs. Call it before streaming begins.
   asio::awaitable<Status> survey();
   Status may_ask() const {
@@ -153,7 +182,8 @@ class SubjectFeed {
     std::optional<uint64_t> checksum;  // of its tasks when it was asked; absent if that failed
     size_t window_bytes = 0;           // its share of the budget, while it is asked
     bool is_asked = false;
-    bool is_named = false;  // the client was told that this node's logs are missing
+    std::string outage;  // why this node's logs are missing, if the client was told so
+    model::TaskId task;  // one of its tasks, to which warnings are ascribed
     base::MonoTime retry_at;
     size_t turn = 0;  // its position among the nodes that are asked together
   };
@@ -161,19 +191,21 @@ class SubjectFeed {
   asio::awaitable<Status> ask(model::NodeId node, LogMerge::Queue& queue);
   asio::awaitable<Status> receive(model::NodeId node, LogMerge::Queue& queue);
   bool may_show(const TaskLine& line, bool is_live) const;
-  void note_problem(const std::string& text);
+  asio::awaitable<void> end_history(TaskLine end, LogMerge::Queue& queue);
+  std::string name_of(model::NodeId node) const;
 
   Context& context_;
   const Request& request_;
   const LogSubject subject_;
   agent::LogQuery query_;  // for the next new node
+  const LogSearch search_;
   LogSurvey survey_;
   std::optional<model::Redactor> secrets_;
   std::map<model::NodeId, NodeProgress> nodes_;
   size_t spare_window_bytes_ = 2 * transport::Tunnel::kWindowBytes;
   bool begun_ = false;
   bool has_outgrown_ = false;  // the tasks are on more nodes than may be asked
-  std::string& problems_;
+  MissingLogs& missing_;
 };
 
 asio::awaitable<Status> SubjectFeed::survey() {
@@ -195,7 +227,7 @@ asio::awaitable<bool> SubjectFeed::add_sources(LogMerge& merge) {
   if (!is_first && !query_.follow) co_return false;
   if (!is_first) {
     if (const Status looked = co_await survey(); !looked) {
-      note_problem(looked.error().message);
+      missing_.add(looked.error().message);
       query_.follow = false;
       co_return false;
     }
@@ -222,6 +254,7 @@ asio::awaitable<bool> SubjectFeed::add_sources(LogMerge& merge) {
       continue;
     }
     progress.is_asked = true;
+    progress.task = tasks.any;
     progress.turn = added++;
     progress.window_bytes = offered_bytes / survey_.nodes.size();
     spare_window_bytes_ -= progress.window_bytes;
@@ -245,7 +278,8 @@ asio::awaitable<Status> SubjectFeed::ask(model::NodeId node, LogMerge::Queue& qu
   if (outcome) co_return Status();
   progress.checksum.reset();
   progress.retry_at = base::mono_time() + kLogRetryPause;
-  if (std::exchange(progress.is_named, true)) co_return Status();
+  if (!progress.outage.empty()) co_return Status();
+  progress.outage = outcome.error().message;
   co_return outcome;
 }
 
@@ -255,7 +289,7 @@ asio::awaitable<Status> SubjectFeed::receive(model::NodeId node, LogMerge::Queue
   NodeRequest wish;
   wish.window_bytes = progress.window_bytes;
   wish.target = "/skep/v1/logs?service=" + subject_.service.str() + "&" +
-                log_query_text(progress.query) +
+                log_query_text(progress.query) + search_.query_text() +
                 (subject_.task ? "&task=" + subject_.task.str() : std::string());
   SKEP_CO_TRY_ASSIGN(const std::unique_ptr<NodeReply> reply,
                      co_await ask_node(context_, request_, node, std::move(wish)));
@@ -265,9 +299,9 @@ asio::awaitable<Status> SubjectFeed::receive(model::NodeId node, LogMerge::Queue
   model::TaskId last_shown;  // of this piece, which spares most lines a look into the store
   while (true) {
     Result<std::optional<TaskLine>> next = decoder.next();
-    if (!next) co_return fail(next.error().within("node " + node.str()));
+    if (!next) co_return fail(next.error().within(name_of(node)));
     if (!next->has_value()) {
-      auto reading = is_live ? reply->read() : read_old_lines(node, *reply, queue);
+      auto reading = is_live ? reply->read() : read_old_lines(name_of(node), *reply, queue);
       SKEP_CO_TRY_ASSIGN(const std::optional<std::string> piece, co_await std::move(reading));
       if (!piece) co_return Status();
       decoder.feed(*piece);
@@ -279,17 +313,42 @@ asio::awaitable<Status> SubjectFeed::receive(model::NodeId node, LogMerge::Queue
     line.service = subject_.service;
     progress.query.since = std::max(progress.query.since, line.time + model::Nanoseconds(1));
     if (line.kind == TaskLine::Kind::history_end) {
-      progress.query.tail.reset();
-      progress.query.former = false;
-      progress.is_named = false;
       is_live = true;
-      queue.go_live();
+      co_await end_history(std::move(line), queue);
     } else if ((line.task == last_shown && last_shown) || may_show(line, is_live)) {
       last_shown = line.task;
       if (queue.is_full()) co_await queue.await_room();
       queue.push(std::move(line));
     }
   }
+}
+
+// Takes note that a node has sent all its past lines. `end` is its line of Kind::history_end.
+asio::awaitable<void> SubjectFeed::end_history(TaskLine end, LogMerge::Queue& queue) {
+  NodeProgress& progress = nodes_.at(end.node);
+  progress.query.tail.reset();
+  progress.query.former = false;
+  const std::string_view lost = search_.lost_on_old_nodes();
+  if (!lost.empty() && end.text != kKnowsLogSearch) {
+    TaskLine problem = end;
+    problem.kind = TaskLine::Kind::problem;
+    problem.task = progress.task;
+    problem.text = name_of(end.node) + ": its older skep " + std::string(lost) + "; upgrade it";
+    co_await queue.await_room();
+    queue.push(std::move(problem));
+  }
+  if (!progress.outage.empty()) {
+    end.text = std::exchange(progress.outage, "");
+    co_await queue.await_room();
+    queue.push(std::move(end));
+  }
+  queue.go_live();
+}
+
+std::string SubjectFeed::name_of(model::NodeId node) const {
+  const store::View* store = context_.control.store();
+  const store::Row<model::Node> row = store ? store->node(node) : nullptr;
+  return "node " + (row ? row->shown_name() : node.str());
 }
 
 // Whether to send the client a log line that a node has supplied. The line's task must belong to
@@ -305,46 +364,39 @@ bool SubjectFeed::may_show(const TaskLine& line, bool is_live) const {
   return is_live || !store || (asked != survey_.nodes.end() && asked->second.has_former);
 }
 
-void SubjectFeed::note_problem(const std::string& text) {
-  if (problems_.size() >= kLogProblemsBytesMax) return;
-  model::append_item(problems_, "; ", text);
-  if (problems_.size() < kLogProblemsBytesMax) return;
-  problems_.resize(kLogProblemsBytesMax);
-  problems_ += " ...";
-}
-
-bool SubjectFeed::amend(TaskLine& line) {
+void SubjectFeed::amend(TaskLine& line) {
   if (line.kind == TaskLine::Kind::problem) {
-    const std::string text = model::printable(line.text);
-    if (!query_.follow) {
-      note_problem(text);
-      return false;
-    }
     line.time = context_.options.now();
-    line.text = "skep: the logs are incomplete: " + text;
+    line.text = "skep: the logs are incomplete: " + model::printable(line.text);
   }
   if (secrets_) line.text = (*secrets_)(line.text);
   // Add a newline if the text lacks one. Otherwise another task's output could continue the same
   // line, but Docker's CLI needs each task's prefix at the start of a line.
   if (!line.text.ends_with('\n')) line.text += '\n';
-  return true;
 }
 
 class ServiceLogFeed final : public LogFeed {
  public:
   ServiceLogFeed(Context& context, const Request& request, LogFormat format,
                  LineOrigins::Style style)
-      : context_(context), request_(request), format_(format), origins_(style) {}
+      : context_(context),
+        request_(request),
+        format_(format),
+        origins_(style),
+        reports_missing_(style.kind != LineOrigins::Style::Kind::details &&
+                         request.query_flag("missing")) {}
 
   // Each subject must be of another service.
   Answer send(std::vector<LogSubject> subjects, Exchange& exchange) {
     SKEP_CO_TRY_ASSIGN(const agent::LogQuery query,
                        parse_log_query(request_, context_.options.now()));
+    SKEP_CO_TRY_ASSIGN(const LogSearch search, LogSearch::parse(request_));
+    warns_in_lines_ = query.follow && !reports_missing_;
     if (query.follow && query.until)
       co_return fail(ErrorKind::invalid, "the logs of tasks can't be followed until a time");
     for (const LogSubject& subject : subjects) {
       SubjectFeed& feed =
-          feeds_.try_emplace(subject.service, context_, request_, subject, query, problems_)
+          feeds_.try_emplace(subject.service, context_, request_, subject, query, search, missing_)
               .first->second;
       SKEP_CO_TRY(co_await feed.survey());
       SKEP_CO_TRY(feed.may_ask());
@@ -360,12 +412,20 @@ class ServiceLogFeed final : public LogFeed {
     co_return may_grow;
   }
   void print(TaskLine& line, std::string* bytes) override {
-    if (line.kind != TaskLine::Kind::history_end && feeds_.at(line.service).amend(line))
-      format_.append(*bytes, line.kind != TaskLine::Kind::out,
-                     origins_.prefix(context_.control.store(), format_, line), line.text);
+    if (line.kind == TaskLine::Kind::history_end) {
+      missing_.remove(line.text);  // the outage that is over, if any
+    } else if (line.kind == TaskLine::Kind::problem && !warns_in_lines_) {
+      missing_.add(line.text);
+    } else {
+      feeds_.at(line.service).amend(line);
+      return format_.append(*bytes, line.kind != TaskLine::Kind::out,
+                            origins_.prefix(context_.control.store(), format_, line), line.text);
+    }
+    if (reports_missing_) *bytes += format_.failure(missing_.text());
   }
   std::string ending() override {
-    return problems_.empty() ? "" : format_.failure("the logs are incomplete: " + problems_);
+    const std::string missing = missing_.text();
+    return missing.empty() ? "" : format_.failure(missing);
   }
 
  private:
@@ -373,7 +433,9 @@ class ServiceLogFeed final : public LogFeed {
   const Request& request_;
   const LogFormat format_;
   LineOrigins origins_;
-  std::string problems_;
+  const bool reports_missing_;
+  bool warns_in_lines_ = false;
+  MissingLogs missing_;
   std::map<model::ServiceId, SubjectFeed> feeds_;
 };
 

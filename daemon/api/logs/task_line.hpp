@@ -36,6 +36,10 @@ struct TaskLine {
   bool operator==(const TaskLine&) const = default;
 };
 
+// The text of a node's history_end. That of skep 1.0 is empty, which tells the manager that the
+// node has ignored a part of the search.
+constexpr std::string_view kKnowsLogSearch = "search";
+
 // Encodes `line` as a binary record, and appends it to `bytes`.
 void encode_task_line(const TaskLine& line, std::string* bytes);
 

@@ -60,6 +60,21 @@ def test_an_ended_task_has_logs_and_following_them_ends():
     assert node1.skep("service logs terminal") == Matching(rf"^terminal\.0\.\w{{12}}@{node2.name}    \| no newline$")
 
 
+def test_a_search_ignores_case_in_any_script_and_shows_each_tasks_lines_around_a_match():
+    create("search", "--replicas 2 --replicas-max-per-node 1 --env S={{.Task.Slot}}",
+           r"for line in 1 2 Ü 4 ü 6 7 8 '\377ОШИБКА Ü' 10 11; do printf "'"$S:$line\\n"; done')
+    eventually(lambda: len(logs("--raw search").split("\n")), 22)
+    assert node1.skep("service logs --raw --grep 1:\ufffdошибка search") == "1:\ufffdОШИБКА Ü"
+    found = node1.skep("service logs --no-task-ids --grep ü -C 1 search").split("\n")
+    for slot in "12":
+        own = [line.split("| ")[1].removeprefix(f"{slot}:") for line in found if line.startswith(f"search.{slot}@")]
+        assert own == ["2", "Ü", "4", "ü", "6", "--", "8", "\ufffdОШИБКА Ü", "10"]
+    assert node1.skep("service logs --grep .* search") == ""
+    node1.skep("service logs -C 1 search", fails="needs --grep")
+    node1.skep("service logs --grep ü -C 1001 search", fails="at most 1000")
+    node1.skep("service logs search --grep", "\udcff", fails="isn't UTF-8")
+
+
 def test_top_and_stats_show_a_busy_task():
     create("busy", f"{ON_MANAGER} --limit-cpu 0.1 --limit-memory 64M", "while :; do :; done")
     busy = converged("busy")[0].hostname

@@ -146,6 +146,11 @@ TEST_CASE("a search by time finds the same lines as reading all") {
     CHECK(text_of(folder, {.since = since}) == expected);
     CHECK(text_of(folder, {.tail = 20 * kEach, .since = since}) == expected);
   }
+  for (int second = 1; second < 10; ++second) {
+    const model::WallTime until{(kNewYear + second) * 1'000'000'000};
+    CHECK(text_of(folder, {.tail = 2 * kEach, .until = until}) ==
+          texts[second - 1] + texts[second]);
+  }
 }
 
 TEST_CASE("records in skep-log's order are decoded with every escape, and torn ones are skipped") {
