@@ -27,7 +27,7 @@ export function useSearch(label: string) {
       onInput={(event) => setTyped(event.currentTarget.value)}
     />
   );
-  return { field, query, matches: (text: string) => text.toLowerCase().includes(query) };
+  return { field, typed, query, matches: (text: string) => text.toLowerCase().includes(query) };
 }
 
 interface TableProps<T> {
