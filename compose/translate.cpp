@@ -35,7 +35,7 @@ constexpr std::pair<const char*, const char*> kRefusedKeys[] = {
 // Compose keys that skep ignores, each with the hint that is added to the message about them.
 constexpr std::pair<std::string_view, const char*> kHints[] = {
     {"ipv6_address enable_ipv6", "networks have no IPv6 yet"},
-    {"pull_policy pull_refresh_after", "a deploy looks tags up; see --resolve-image"},
+    {"pull_policy pull_refresh_after", "each deploy looks tags up"},
     {"cpu_shares cpuset cpu_count cpu_percent", "use cpus"},
     {"external_links", "share a network with that service, and use its name"},
     {"credential_spec", "it is for Windows"},

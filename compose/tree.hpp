@@ -22,6 +22,7 @@ using model::is_among, model::join, model::replace_all, model::split;
 struct Position {
   std::shared_ptr<const std::string> file;
   size_t line = 0, column = 0;  // from 1
+  std::string unset{};          // a variable of the value here that isn't set
 
   // Prefixes the text with this position: "compose.yaml:3:5: TEXT".
   std::string say(const std::string& text) const;

@@ -14,7 +14,8 @@ namespace {
 
 constexpr std::string_view kNameCharacters =
     "0123456789_abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
-constexpr size_t kHomeBytesMax = 1024;  // a hostile file may set HOME, and use ~ 100 000 times
+constexpr size_t kHomeBytesMax = 1024;     // a hostile file may set HOME, and use ~ 100 000 times
+constexpr size_t kUnsetNameBytesMax = 64;  // a position is copied to each part of its value
 
 // Removes up to `size` bytes from the front, and returns them.
 std::string_view consume(std::string_view& text, size_t size) {
@@ -35,7 +36,7 @@ std::string consume_name(std::string_view& text) {
 struct Expansion {
   const Scope& scope;
   const Variables& fallback;
-  const Position& at;
+  Position& at;
 
   const std::string* value_of(const std::string& name) const {
     for (const Variables* variables : {&scope.variables, &fallback}) {
@@ -51,6 +52,7 @@ struct Expansion {
     const std::string* value = value_of(name);
     if (!name.empty() && text.empty()) {
       if (!value) scope.warnings.insert("the variable " + name + " isn't set, so it is empty");
+      if (!value) at.unset = name.substr(0, kUnsetNameBytesMax);
       return value ? *value : "";
     }
     if (skip(text, ":") && value && value->empty()) value = nullptr;

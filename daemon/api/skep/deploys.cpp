@@ -41,16 +41,18 @@ nlohmann::json describe(const model::StackRevision& revision) {
   return json;
 }
 
-std::string revision_json(const store::Row<model::StackRevision>& revision) {
-  return json_text(describe(*revision));
-}
-
 Result<List> select_revisions(const store::View& store, const Request& request) {
   const std::string& name = request.parameter("name");
   requests::Stack stack = requests::read_stack(store, name);
   if (stack.services.empty())
     return fail(ErrorKind::not_found, "stack " + name + " not found; see `skep stack ls`");
-  return list_of(std::move(stack.revisions), &revision_json);
+  const uint64_t edited =
+      !stack.revisions.empty() && requests::was_edited(store, stack) ? stack.newest() : 0;
+  return list_of(std::move(stack.revisions), [edited](const auto& revision) {
+    nlohmann::json json = describe(*revision);
+    if (revision->number == edited) json["Edited"] = true;
+    return json_text(json);
+  });
 }
 
 // `revision` is the one that is running, or null.

@@ -10,6 +10,7 @@
 #include "core/store/store.hpp"
 #include "core/update/match.hpp"
 #include "daemon/api/handler/json_text.hpp"
+#include "daemon/api/status/cures.hpp"
 
 namespace skep::api {
 namespace {
@@ -24,7 +25,7 @@ std::string_view word_for(Enum value, const Words& words) {
   return index < words.size() ? words.begin()[index] : "unknown";
 }
 
-nlohmann::json problem_json(const status::Problem& problem) {
+nlohmann::json problem_json(const store::View& view, const status::Problem& problem) {
   nlohmann::json json = {{"Level", word_for(problem.level, status::kLevelNames)},
                          {"Check", status::check_name(problem.check)},
                          {"Kind", problem.subject.kind},
@@ -33,17 +34,20 @@ nlohmann::json problem_json(const status::Problem& problem) {
     json.update({{"ID", problem.subject.id}, {"Name", problem.subject.name}});
   if (!problem.why.empty()) json["Why"] = problem.why;
   if (problem.task) json["Task"] = problem.task.str();
+  if (!problem.topic.empty()) json["Topic"] = problem.topic;
+  if (!problem.command.empty()) json["Command"] = problem.command;
+  if (nlohmann::json cure = cure_of(view, problem); !cure.is_null()) json["Cure"] = std::move(cure);
   return json;
 }
 
-nlohmann::json status_json(const status::Report& report) {
+nlohmann::json status_json(const store::View& view, const status::Report& report) {
   const std::vector<status::Problem>& all = report.problems;
   const auto level_at = [&](auto worst) {
     return word_for(worst == all.end() ? status::Level::ok : worst->level, status::kLevelNames);
   };
   nlohmann::json json = {{"Level", level_at(all.begin())}, {"Problems", nlohmann::json::array()}};
   for (size_t at = 0; at < std::min(all.size(), kProblemsShownMax); ++at)
-    json["Problems"].push_back(problem_json(all[at]));
+    json["Problems"].push_back(problem_json(view, all[at]));
   for (const auto& [check, summary] : report.summaries) {
     json["Checks"].push_back(
         {{"Name", status::check_name(check)},
@@ -82,6 +86,7 @@ nlohmann::json short_row(const ClusterSnapshot& snapshot, const model::Service& 
                          {"Version", service.meta.version}};
   const auto stack = spec->labels.find("com.docker.stack.namespace");
   if (stack != spec->labels.end()) json["Stack"] = stack->second;
+  if (spec->settings.is_stopped) json["Stopped"] = true;
   if (service.job || counts.completed > 0) json["Completed"] = counts.completed;
   if (service.is_scheduled()) {
     const model::JobStatus& job = *service.job;
@@ -120,8 +125,18 @@ nlohmann::json short_row(const ClusterSnapshot& snapshot, const model::Task& tas
   if (service && service->spec_version != task.spec_version &&
       update::replaces_tasks(view.spec_of(task)->task, view.spec_of(*service)->task)) {
     json["Outdated"] = true;
+    json["Image"] = view.spec_of(task)->task.container.image;
   }
   return json;
+}
+
+nlohmann::json short_row(const ClusterSnapshot&, const model::StackRevision& revision) {
+  return {{"Stack", revision.stack},
+          {"Revision", revision.number},
+          {"RollbackTo", revision.rollback_to},
+          {"Outcome", word_for(revision.deploy.outcome, model::kOutcomeNames)},
+          {"Culprit", revision.deploy.culprit},
+          {"Version", revision.meta.version}};
 }
 
 // Returns the ids of the objects of type T that were created, changed or removed between the
@@ -200,7 +215,7 @@ std::shared_ptr<const store::View> without_tasks(const store::View& view) {
 ClusterSnapshot take_cluster_snapshot(std::shared_ptr<const store::View> view,
                                       const status::Facts& facts, model::NodeId self) {
   status::Report report = status::assess(*view, facts);
-  nlohmann::json json = status_json(report);
+  nlohmann::json json = status_json(*view, report);
   json["Self"] = self.str();
   if (facts.leader) json["Leader"] = facts.leader.str();
   if (has_too_many_tasks(*view)) {
@@ -227,6 +242,7 @@ std::string difference_line(const ClusterSnapshot* before, const ClusterSnapshot
   fields += rows_field("Nodes", after, changed_rows<model::Node>(before, after));
   fields += rows_field("Services", after, services);
   fields += rows_field("Tasks", after, tasks);
+  fields += rows_field("Revisions", after, changed_rows<model::StackRevision>(before, after));
   if (fields.empty()) return {};
   return "{\"Time\":\"" + model::time_text(after.time) + "\"" + fields + "}\n";
 }

@@ -1,5 +1,5 @@
 // The cluster's state as GET /skep/v1/watch streams it to clients, such as the web UI: a summary of
-// each node, service and task, and the report of `skep status`.
+// each node, service, task and revision of a stack, and the report of `skep status`.
 //
 // After the first snapshot, only differences are sent. Store rows are immutable, so comparing
 // pointers finds the changed rows. The output has nothing that the role `read` may not see. These
