@@ -1,7 +1,7 @@
 // What the page concludes from rows: names, states and colours. Whether something is a problem is the manager's
 // decision (core/status), so the page and `skep status` agree.
 // SPDX-License-Identifier: Apache-2.0
-import { cluster } from "./api/cluster";
+import { cluster, tasksOf } from "./api/cluster";
 import type { Level, Node, Service, Task } from "./api/types";
 import { printable } from "./format";
 
@@ -66,14 +66,19 @@ export function taskState(task: Task): State {
   return { tone: text === "running" ? "ok" : task.Error ? "warning" : "busy", text };
 }
 
+/** The running tasks that have an earlier spec than their service. */
+export const oldTasksOf = (service: Service) => tasksOf(service.ID).filter((task) => task.Outdated && runs(task));
+
 /** A service's count of tasks, in the colour of its worst problem. */
 export function serviceState(service: Service): State {
   const { Running, Desired, Completed = 0 } = service;
   const level = problemsOf(service.ID)[0]?.Level;
+  if (service.Stopped) return Running ? { tone: "busy", text: "stopping" } : { tone: "idle", text: "stopped" };
   const isDone = Completed > 0 && Completed === Desired;
   if (isJob(service) || isDone) return { tone: level ?? (Running ? "busy" : "idle"), text: `${Completed} completed` };
   const tone = isRolling(service) || Running + Completed !== Desired ? "busy" : Desired ? "ok" : "idle";
-  return { tone: level ?? tone, text: `${Running} of ${Desired}` };
+  const old = oldTasksOf(service).length;
+  return { tone: level ?? tone, text: `${Running} of ${Desired}${old ? `, ${old} old` : ""}` };
 }
 
 /** State and availability in one word. */

@@ -319,7 +319,7 @@ def test_a_file_is_deployed_changed_and_rolled_back(page):
 
     page.log_in(link("--role", "read"))
     page.go("stacks/blog")
-    page.click("Roll back to 3")
+    page.click("Roll back to 1")
     page.sees("needs the role deploy", "dialog")
     confirm(page, "Cancel")
     page.click("Deploy a file")

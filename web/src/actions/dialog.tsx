@@ -29,6 +29,8 @@ export interface Plan<Spec> {
 /** Something to do to a service or a node. */
 export interface Action<Spec> {
   verb: string;
+  /** The button's text, where the verb alone wouldn't say what it acts on. */
+  label?: string;
   destroys?: true;
   field?: { label: string; initial: string; type: "number" | "text" };
   /** Returns the plan, or a text that says why the action isn't possible. */
@@ -87,15 +89,17 @@ export function Confirm({ verb, name, role, destroys, command, send, onClose, ch
         </h2>
         {children}
         {command && <Command text={command} />}
-        <Failure error={refused ?? message} />
-        <div class="controls">
-          <button type="button" disabled={state === "sending"} onClick={() => dialog.current!.close()}>
-            {state === "done" ? "Close" : "Cancel"}
-          </button>
-          <button class={destroys ? "primary danger" : "primary"} disabled={!send || !!refused || !!state}>
-            {verb}
-          </button>
-        </div>
+        <footer>
+          <Failure error={refused ?? message} />
+          <div class="controls">
+            <button type="button" disabled={state === "sending"} onClick={() => dialog.current!.close()}>
+              {state === "done" ? "Close" : "Cancel"}
+            </button>
+            <button class={destroys ? "primary danger" : "primary"} disabled={!send || !!refused || !!state}>
+              {verb}
+            </button>
+          </div>
+        </footer>
       </form>
     </dialog>
   );
@@ -146,7 +150,7 @@ export function Actions<Spec>({ actions, ...target }: { actions: Action<Spec>[] 
     <>
       {actions.map((action) => (
         <button class={refusal(target.role) ? "muted" : action.destroys && "danger"} onClick={() => setOpen(action)}>
-          {action.verb}
+          {action.label ?? action.verb}
         </button>
       ))}
       {open && <Dialog key={open} action={open} target={target} onClose={() => setOpen(undefined)} />}

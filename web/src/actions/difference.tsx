@@ -1,4 +1,4 @@
-// The difference between two specs, field by field. It knows no field by name, so it misses none.
+// The difference between two specs, field by field. It compares no field by name, so it misses none.
 // SPDX-License-Identifier: Apache-2.0
 import { printable } from "../format";
 
@@ -38,10 +38,26 @@ export function differences(before: unknown, after: unknown, path: string[] = []
   );
 }
 
-function shown(value: unknown): string {
-  const text = typeof value === "string" ? value : JSON.stringify(value);
-  return printable(text).replace(/(@sha256:\w{12})\w+/, "$1…");
+/** An object's values, however deep, each after its name. */
+function leaves(value: object): string[] {
+  return Object.entries(value).flatMap(([key, inner]) => {
+    if (inner === null || inner === "") return [];
+    return isBranch(inner) ? leaves(inner) : [`${key} ${[inner].flat().map(inWords).join(" ")}`];
+  });
 }
+
+type FileUse = { SecretName?: string; ConfigName?: string; File?: { Name: string; UID: string; GID: string; Mode: number } };
+
+function inWords(value: unknown): string {
+  if (typeof value !== "object" || !value) return String(value);
+  const { SecretName, ConfigName = SecretName, File } = value as FileUse;
+  if (!ConfigName || !File) return leaves(value).join(", ");
+  const { Name, UID = "0", GID = "0", Mode = 0o444 } = File;
+  const owner = Number(UID) || Number(GID) ? `, owner ${UID}:${GID}` : "";
+  return `${ConfigName} as ${Name}${owner}${Mode === 0o444 ? "" : `, mode 0${Mode.toString(8)}`}`;
+}
+
+const shown = (value: unknown) => printable(inWords(value)).replace(/(@sha256:\w{12})\w+/, "$1…");
 
 /** Each field with its old and its new value. */
 export const Difference = ({ changes }: { changes: Change[] }) => (

@@ -64,7 +64,8 @@ function drainEffect(node: Node): string {
   return `this stops ${count(names.length, "task")}: ${some(names)}. ${next}`;
 }
 
-const setAvailability = (node: Node, Availability: "drain" | "active"): Action<NodeSpec> => ({
+/** Drains or activates the node. */
+export const setAvailability = (node: Node, Availability: "drain" | "active"): Action<NodeSpec> => ({
   verb: Availability === "drain" ? "Drain" : "Activate",
   plan: ({ Spec }) => ({
     after: { ...Spec, Availability },

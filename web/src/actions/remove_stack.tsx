@@ -5,19 +5,29 @@
 import { useLayoutEffect, useState } from "preact/hooks";
 import { call, filters, messageOf } from "../api/client";
 import type { Answer } from "../api/hooks";
+import type { Labels } from "../api/types";
 import { count, naturally, shell } from "../format";
 import { Facts, Failure } from "../parts/basics";
 import { Confirm } from "./dialog";
 
 const KINDS = ["service", "secret", "config", "network"]; // services first, since they use the others
-type Listed = { ID: string; Spec: { Name: string } } | { Id: string; Name: string };
-type Member = { kind: string; id: string; name: string };
+type Listed = { ID: string; Spec: { Name: string; Labels?: Labels; Mode?: object } } | { Id: string; Name: string };
+type Member = { kind: string; id: string; name: string; dropsVolumes?: boolean };
+
+/** The rule for `dropsVolumes`: docs/reference/semantics.md#anonymous-volumes */
+function memberOf(kind: string, listed: Listed): Member {
+  if ("Id" in listed) return { kind, id: listed.Id, name: listed.Name };
+  const { Name, Labels, Mode = {} } = listed.Spec;
+  const label = Labels?.["skep.anonymous-volumes"];
+  const dropsVolumes = label ? label === "remove" : "ReplicatedJob" in Mode || "GlobalJob" in Mode;
+  return { kind, id: listed.ID, name: Name, dropsVolumes };
+}
 
 async function membersOf(stack: string): Promise<Member[]> {
   const query = filters({ label: [`com.docker.stack.namespace=${stack}`] });
   const lists = KINDS.map(async (kind) =>
     (await call<Listed[]>("GET", `/${kind}s?${query}`))
-      .map((one) => ("Id" in one ? { kind, id: one.Id, name: one.Name } : { kind, id: one.ID, name: one.Spec.Name }))
+      .map((one) => memberOf(kind, one))
       .sort((a, b) => naturally(a.name, b.name)),
   );
   return (await Promise.all(lists)).flat();
@@ -49,6 +59,7 @@ export function RemoveStack({ name, onClose }: { name: string; onClose(): void }
     const names = data?.filter((one) => one.kind === kind).map((one) => one.name) ?? [];
     return [count(names.length, kind), names.join(", ")];
   });
+  const dropping = data?.filter((one) => one.dropsVolumes).map((one) => one.name) ?? [];
   return (
     <Confirm
       verb="Remove"
@@ -59,7 +70,12 @@ export function RemoveStack({ name, onClose }: { name: string; onClose(): void }
       send={data && send}
       onClose={onClose}
     >
-      <p>This stops the stack's tasks, and removes these objects, the logs and the history for good. Volumes stay.</p>
+      <p>This stops the stack's tasks, and removes these objects, the logs and the history for good.</p>
+      <p>
+        Named volumes stay. An anonymous volume goes with its task if nothing was written to it, or if it is at /tmp,
+        /var/tmp, /var/log or /run.
+      </p>
+      {dropping.length > 0 && <Failure error={`all anonymous volumes of ${dropping.join(", ")} go, with their files`} />}
       <Failure error={error} />
       {data ? <Facts facts={Object.fromEntries(facts)} /> : !error && <p class="loading">Loading…</p>}
     </Confirm>

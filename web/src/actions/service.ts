@@ -98,7 +98,7 @@ const restart: Maker = (service) => ({
   },
 });
 
-const runNow: Maker = (service) => ({
+export const runNow: Maker = (service) => ({
   verb: "Run now",
   plan: () => ({
     effect: "this runs the job once, in addition to its schedule",
@@ -107,7 +107,7 @@ const runNow: Maker = (service) => ({
   }),
 });
 
-const rollBack: Maker = (service) => ({
+export const rollBack: Maker = (service) => ({
   verb: "Roll back",
   plan({ Spec, PreviousSpec }) {
     if (!PreviousSpec) return "there is no earlier version to go back to";
@@ -120,7 +120,7 @@ const rollBack: Maker = (service) => ({
   },
 });
 
-const promote: Maker = (service) => ({
+export const promote: Maker = (service) => ({
   verb: "Promote",
   plan: ({ Spec, PreviousSpec }) => ({
     before: PreviousSpec,
@@ -143,6 +143,10 @@ const remove: Maker = (service) => ({
     },
   }),
 });
+
+/** The object of a service's actions. */
+export const serviceTarget = ({ ID, Name }: Service) =>
+  ({ name: Name, path: `/services/${ID}`, role: Name.startsWith("skep-system") ? "admin" : "deploy" }) as const;
 
 /** The actions that the service's mode and state allow. */
 export function serviceActions(service: Service): Action<ServiceSpec>[] {

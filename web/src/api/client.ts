@@ -13,33 +13,40 @@ type Login = { Token: string; User: string; Role: Role; Stacks?: string[] };
 const REQUEST_MS_MAX = 60_000;
 const tabs = new BroadcastChannel("login");
 
-/** The current login. If there is none, `notice` says why. */
+/** The current login. `notice` says why there is none, or why a link hasn't replaced it. */
 export const session: { login?: Login; notice?: string } = {};
 
+/** Whether this tab waits for another tab's login. One that has logged out takes none. */
+let asks = false;
+
 function setLogin(login?: Login, notice?: string) {
+  asks = false;
   Object.assign(session, { login, notice });
   if (login) sessionStorage.setItem("login", JSON.stringify(login));
   else sessionStorage.removeItem("login");
   redraw();
 }
 
-/** Logs in with the code in the address, or else reuses the login of this or another tab. */
+/** Logs in with the code in the address. Without a code that works, it keeps the login of this or another tab. */
 export async function logIn() {
   tabs.onmessage = ({ data }: MessageEvent<Login | "wanted">) => {
     if (data === "wanted" && session.login) tabs.postMessage(session.login);
-    if (data !== "wanted" && !session.login && !session.notice) setLogin(data);
+    if (data !== "wanted" && asks) setLogin(data, session.notice);
   };
+  if (session.login) session.notice = undefined;
   const code = /^#code=(.*)/.exec(location.hash)?.[1];
   if (code !== undefined) {
     history.replaceState(null, "", "#/");
-    await call<Login>("POST", "/skep/v1/ui/login", { Code: code }).then(setLogin, (error) =>
-      setLogin(undefined, messageOf(error)),
+    await call<Login>("POST", "/skep/v1/ui/login", { Code: code }).then(
+      setLogin,
+      (error) => (session.notice = messageOf(error)),
     );
-  } else if (!session.login) {
-    const kept = sessionStorage.getItem("login");
-    if (kept) setLogin(JSON.parse(kept));
-    else tabs.postMessage("wanted");
   }
+  if (session.login) return;
+  const kept = sessionStorage.getItem("login");
+  if (kept) return setLogin(JSON.parse(kept), session.notice);
+  asks ||= code !== undefined || !session.notice;
+  if (asks) tabs.postMessage("wanted");
 }
 
 /** Forgets the token, even if the manager can't be told. */
@@ -85,7 +92,7 @@ export async function call<T>(method: string, path: string, body?: unknown): Pro
   const text = await response.text().catch(noAnswer);
   if (response.ok) return JSON.parse(text || "null");
   // A 401 may be relayed from a registry or a worker. Only the manager itself answers a ping.
-  if (response.status === 401 && (await send("/_ping")).status === 401 && login === session.login) {
+  if (response.status === 401 && login && (await send("/_ping")).status === 401 && login === session.login) {
     setLogin(undefined, "your login has ended");
   }
   throw failure(response.status, text);

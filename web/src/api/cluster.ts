@@ -4,7 +4,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import { redraw } from "./redraw";
 import { follow, lineReader } from "./stream";
-import type { Node, Service, Status, Task } from "./types";
+import type { Node, Revision, Service, Status, Task } from "./types";
 
 const SILENCE_MS_MAX = 12_000; // two heartbeats are missing
 
@@ -17,6 +17,7 @@ interface Change {
   Nodes?: Rows<Node>;
   Services?: Rows<Service>;
   Tasks?: Rows<Task>;
+  Revisions?: Rows<Revision>;
   Status?: Status;
   Changed?: string[];
 }
@@ -26,6 +27,7 @@ export const cluster = {
   nodes: new Map<string, Node>(),
   services: new Map<string, Service>(),
   tasks: new Map<string, Task>(),
+  revisions: new Map<string, Revision>(),
   status: { Level: "ok", Checks: [], Problems: [] } as Status,
   /** How often the whole state has arrived. */
   resets: 0,
@@ -47,6 +49,10 @@ export const knowsTasks = () => !cluster.status.TasksOver;
 
 /** The tasks of a service or of a node, ended ones too. */
 export const tasksOf = (id: string) => [...(tasksByOwner.get(id) ?? [])];
+
+/** A stack's revisions, the newest first. */
+export const revisionsOf = (stack: string) =>
+  [...cluster.revisions.values()].filter(({ Stack }) => Stack === stack).sort((a, b) => b.Revision - a.Revision);
 
 function indexTasks(rows: Rows<Task> = {}) {
   for (const [id, task] of Object.entries(rows)) {
@@ -70,7 +76,7 @@ function merge<T extends { ID: string }>(table: Map<string, T>, rows: Rows<T> = 
 
 function apply(change: Change) {
   if (change.Reset) {
-    for (const table of [cluster.nodes, cluster.services, cluster.tasks, tasksByOwner]) table.clear();
+    for (const table of [cluster.nodes, cluster.services, cluster.tasks, cluster.revisions, tasksByOwner]) table.clear();
     cluster.resets++;
     cluster.lost = "";
   }
@@ -78,6 +84,7 @@ function apply(change: Change) {
   merge(cluster.nodes, change.Nodes);
   merge(cluster.services, change.Services);
   merge(cluster.tasks, change.Tasks);
+  merge(cluster.revisions, change.Revisions);
   if (change.Status) cluster.status = change.Status;
   if (change.Changed) cluster.listsVersion++;
   if (change.Time) cluster.clockOffsetMs = Date.parse(change.Time) - Date.now();

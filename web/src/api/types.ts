@@ -26,6 +26,8 @@ export interface Service {
   Desired: number;
   Running: number;
   Completed?: number;
+  /** Its stack is stopped. */
+  Stopped?: true;
   Schedule?: { Text: string; Idle: boolean; Failed: boolean; Last?: string; Next?: string };
   SpecVersion: number;
   Ports?: string[];
@@ -40,20 +42,39 @@ export interface Task {
   State: string;
   Desired: string;
   Outdated?: true;
+  /** Of an outdated task. The others have their service's. */
+  Image?: string;
   Since: string;
   Error?: string;
+}
+
+export interface Revision {
+  ID: string;
+  Stack: string;
+  Revision: number;
+  RollbackTo: number;
+  Outcome: "" | "running" | "good" | "failed" | "rolled back" | "superseded";
+  /** The service that has made the deploy fail. */
+  Culprit: string;
+  Version: number;
 }
 
 export interface Problem {
   Level: Level;
   Check: string;
-  Kind: "service" | "node" | "volume" | "cluster" | "receiver";
+  Kind: "service" | "node" | "volume" | "cluster" | "receiver" | "address";
   ID?: string;
   Name?: string;
   What: string;
   Why?: string;
   /** The task whose logs tell more. */
   Task?: string;
+  /** Tells the problems of one check and subject apart. */
+  Topic?: string;
+  /** A command that mends it, or tells more. */
+  Command?: string;
+  /** What mends a service. A rollback is that of its stack if there is a `Stack`. */
+  Cure?: { Action: "activate" | "promote" | "rollback" | "run"; Node?: string; Stack?: string; To?: number };
 }
 
 export interface Status {

@@ -2,14 +2,15 @@
 // SPDX-License-Identifier: Apache-2.0
 import { useState } from "preact/hooks";
 import { RemoveStack } from "../actions/remove_stack";
-import { StackDialog, stackPath, type StackRequest } from "../actions/stack";
+import { StackButton, type StackRequest } from "../actions/stack";
 import { filters, refusal } from "../api/client";
-import { cluster } from "../api/cluster";
+import { cluster, revisionsOf } from "../api/cluster";
 import { useGet } from "../api/hooks";
 import type { Inspected, Service, ServiceSpec } from "../api/types";
-import { ago, count, naturally, printable, shell } from "../format";
-import { isJob, serviceState } from "../model";
+import { count, naturally, printable, shell } from "../format";
+import { isJob, oldTasksOf, serviceState } from "../model";
 import { Badge, Empty, Heading, href, Loaded, Missing, Section } from "../parts/basics";
+import { History, lastDeploy, Outcome, OutcomeBadge, useHistory } from "../parts/deploys";
 import { PlacementGroups } from "../parts/groups";
 import { HttpsNames } from "../parts/https";
 import { Table } from "../parts/lists";
@@ -18,16 +19,29 @@ import { Problems } from "../parts/problems";
 import { Rollouts } from "../parts/rollout";
 import { ServiceTable } from "./services";
 
-type Revision = { Revision: number; CreatedAt: string; User: string; Reason: string; Changed: string[]; Outcome: string; Why: string; Kept: string[]; Requests: number; Failures: number };
-
 const servicesOf = (stack: string) => [...cluster.services.values()].filter((service) => service.Stack === stack);
+
+/** A stop leaves out the jobs that run only once. */
+const isStopped = (services: Service[]) =>
+  services.some((service) => service.Stopped) &&
+  services.every((service) => service.Stopped || (isJob(service) && !service.Schedule));
+
+function stackText(services: Service[]): string {
+  const lasting = services.filter((service) => !isJob(service));
+  const sum = (amount: (service: Service) => number) => lasting.reduce((all, service) => all + amount(service), 0);
+  const running = sum(({ Running }) => Running);
+  if (isStopped(services)) return running ? "stopping" : "stopped";
+  if (lasting.length === 0) return count(services.length, "job");
+  const desired = sum(({ Desired, Completed = 0 }) => Desired - Completed);
+  if (running + desired === 0) return "no tasks";
+  const old = sum((service) => oldTasksOf(service).length);
+  return `${running} of ${count(desired, "task")}${old ? `, ${old} old` : ""}`;
+}
 
 function StackBadge({ services }: { services: Service[] }) {
   const tones = services.map((service) => serviceState(service).tone);
   const worst = (["critical", "warning", "busy", "ok"] as const).find((tone) => tones.includes(tone));
-  const sum = (field: "Running" | "Desired" | "Completed") =>
-    services.reduce((all, service) => all + (isJob(service) ? 0 : (service[field] ?? 0)), 0);
-  return <Badge tone={worst ?? "idle"} text={`${sum("Running")} of ${count(sum("Desired") - sum("Completed"), "task")}`} />;
+  return <Badge tone={worst ?? "idle"} text={stackText(services)} />;
 }
 
 const DeployButton = ({ stack = "" }) => (
@@ -55,6 +69,10 @@ export function Stacks() {
         columns={{
           Stack: (name) => <a href={href("stacks", name)}>{printable(name)}</a>,
           Running: (name) => <StackBadge services={servicesOf(name)} />,
+          "Last deploy": (name) => {
+            const deploy = lastDeploy(revisionsOf(name));
+            return deploy && <OutcomeBadge deploy={deploy} />;
+          },
           Services: (name) => count(servicesOf(name).length, "service"),
           Ports: (name) => (
             <code>
@@ -69,61 +87,12 @@ export function Stacks() {
   );
 }
 
-const rollback = (name: string, to: string): StackRequest => ({
-  verb: `Roll back to ${to}`,
+const stopOrStart = (name: string, route: "stop" | "start"): StackRequest => ({
+  verb: route === "stop" ? "Stop" : "Start",
   name,
-  route: "rollback",
-  query: { to },
-  command: shell("skep", "stack", "rollback", "--detach", "--to", to, name),
+  route,
+  command: shell("skep", "stack", route, name),
 });
-
-/** A stack's revisions. A rollback to the newest revision undoes changes made by hand. */
-function History({ name, version }: { name: string; version: string }) {
-  const [request, setRequest] = useState<StackRequest>();
-  function closed(done: boolean) {
-    setRequest(undefined);
-    if (done) scrollTo(0, 0); // to the progress
-  }
-  return (
-    <Section title="History">
-      <Loaded answer={useGet<Revision[]>(stackPath(name, "history"), { version })}>
-        {(revisions) => (
-          <Table
-            rows={[...revisions].reverse()}
-            id={({ Revision }) => String(Revision)}
-            empty={
-              <Empty>
-                The history begins with a deploy from this page, or with <code>skep stack deploy</code>.
-              </Empty>
-            }
-            columns={{
-              Revision: ({ Revision, Reason }) => (
-                <>
-                  {Revision} <small>{Reason}</small>
-                </>
-              ),
-              When: ({ CreatedAt }) => <time title={CreatedAt}>{ago(CreatedAt)}</time>,
-              Who: ({ User }) => printable(User),
-              Changed: ({ Changed }) => Changed.join(", "),
-              Outcome: ({ Outcome, Why, Kept }) => (
-                <>
-                  {Outcome} <small>{printable(Why)}{Kept.length > 0 && `; ${Kept.join(" and ")} kept the new image`}</small>
-                </>
-              ),
-              Requests: ({ Requests, Failures }) => (Requests > 0 ? `${Requests}, ${Failures} failed` : ""),
-              Actions: ({ Revision }) => (
-                <button class={refusal("deploy") && "muted"} onClick={() => setRequest(rollback(name, `${Revision}`))}>
-                  Roll back to {Revision}
-                </button>
-              ),
-            }}
-          />
-        )}
-      </Loaded>
-      {request && <StackDialog request={request} onClose={closed} />}
-    </Section>
-  );
-}
 
 /** The view at #/stacks/NAME. The dialog outlives the stack's last service, so that it can show a later error. */
 export function StackView({ name }: { name: string }) {
@@ -143,17 +112,21 @@ function Stack({ name, onRemove }: { name: string; onRemove(): void }) {
     `/services?${filters({ label: [`com.docker.stack.namespace=${name}`] })}`,
     { version },
   );
+  const history = useHistory(name, version);
+  const problems = cluster.status.Problems.filter(({ ID = "" }) => cluster.services.get(ID)?.Stack === name);
   if (services.length === 0 && !answer.error && answer.data?.length !== 0) return <p class="loading">Loading…</p>; // the answer to a first deploy may overtake the watch
   if (services.length === 0) return <Missing what={`stack ${name}`} />;
   return (
     <>
       <Heading title={name} about={<StackBadge services={services} />}>
         <DeployButton stack={name} />
+        <StackButton request={stopOrStart(name, services.some(({ Stopped }) => Stopped) ? "start" : "stop")} />
         <button class={refusal("deploy") ? "muted" : "danger"} onClick={onRemove}>
           Remove
         </button>
       </Heading>
-      <Problems problems={cluster.status.Problems.filter(({ ID = "" }) => cluster.services.get(ID)?.Stack === name)} />
+      <Problems problems={problems} />
+      <Outcome stack={name} history={history.data} shown={problems} />
       <Rollouts services={services} />
       <section>
         <Loaded answer={answer}>{(inspected) => <ServiceMap inspected={inspected} />}</Loaded>
@@ -163,7 +136,7 @@ function Stack({ name, onRemove }: { name: string; onRemove(): void }) {
       </Section>
       <HttpsNames services={services} />
       <PlacementGroups services={services} />
-      <History name={name} version={version} />
+      <History stack={name} history={history} />
     </>
   );
 }
