@@ -2,7 +2,8 @@
 // can't parse Compose themselves, such as the web UI (docs/reference/api.md#compose-files).
 //
 // The conversion can't read this node's files or environment. The answer also names the line for which
-// a deploy would be refused, since the deploy's own error knows no lines. It runs on a worker thread, with a limit on concurrent conversions.
+// a deploy would be refused, since the deploy's own error knows no lines. It runs on a worker thread,
+// with a limit on concurrent conversions.
 // SPDX-License-Identifier: Apache-2.0
 #include <nlohmann/json.hpp>
 
