@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/core.h>
 
+#include <algorithm>
 #include <cstdio>
 #include <nlohmann/json.hpp>
 
@@ -11,6 +12,7 @@
 #include "cli/commands/task_rows.hpp"
 #include "cli/output/listing.hpp"
 #include "cli/values.hpp"
+#include "core/base/printable.hpp"
 #include "core/base/text.hpp"
 #include "core/base/time_text.hpp"
 
@@ -44,11 +46,55 @@ std::string tls_status(const Json& node, const Json& info) {
   return theirs == value_at(info, "/Swarm/Cluster/TLSInfo") ? "Ready" : "Needs Rotation";
 }
 
+// Whether the listing would print a node's load, for which the manager must ask the nodes.
+bool shows_load(const ListingOptions& listing) {
+  const std::string format = listing.format.value_or("");
+  if (format.empty() || format == "table") return !listing.quiet;
+  return std::ranges::any_of(Strings{".CPU", ".Memory", "json"}, [&](const std::string& word) {
+    return format.find(word) != format.npos;
+  });
+}
+
+// The nodes' loads by their ids. Null if there are none to be had, which never fails the list.
+Json node_loads(const Daemon& daemon, const Json& nodes) {
+  constexpr size_t kLoadsShownMax =
+      64;  // the route's limit: each node costs the manager a handshake
+  if (nodes.size() > kLoadsShownMax) {
+    std::fprintf(stderr,
+                 "CPU and memory are shown for up to %zu nodes; choose some with --filter.\n",
+                 kLoadsShownMax);
+    return {};
+  }
+  std::string query;
+  for (const Json& node : nodes) model::append_item(query, "&", "node=" + text_at(node, "/ID"));
+  const Result<Json> loads = daemon.get("/skep/v1/load?" + query);
+  if (loads) return *loads;
+  // A user of some stacks may not ask, and an older manager doesn't know the route.
+  if (loads.error().kind != ErrorKind::denied && loads.error().kind != ErrorKind::not_found)
+    std::fprintf(stderr, "WARNING: no CPU and memory: %s\n",
+                 model::printable(loads.error().message).c_str());
+  return {};
+}
+
+// Adds "12% of 4" cores and "31% of 7.8GiB" to the node's row, or "-" if it gave no answer.
+void add_node_load(const Json& node, const Json& loads, Json& row) {
+  const Json& load = value_at(loads, "/" + text_at(node, "/ID"));
+  const auto text = [&](const std::string& field, const auto& format_size) -> std::string {
+    const int64_t size = integer_at(node, "/Description/Resources" + field);
+    if (size <= 0 || value_at(load, field).is_null()) return "-";
+    const double share = static_cast<double>(integer_at(load, field)) / static_cast<double>(size);
+    return fmt::format("{:.0f}% of {}", 100 * share, format_size(size));
+  };
+  row["CPU"] = text("/NanoCPUs", [](int64_t nano_cpus) { return nano_cpus / 1'000'000'000; });
+  row["Memory"] = text("/MemoryBytes", &format_binary_bytes);
+}
+
 Result<int> list_nodes(const LsOptions& options, const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const std::string filters, filters_value(options.filters));
   SKEP_TRY_ASSIGN(const Json nodes, daemon.get("/nodes?filters=" + filters));
   SKEP_TRY_ASSIGN(const Json info, daemon.get("/info"));
   const std::string self = text_at(info, "/Swarm/NodeID");
+  const Json loads = shows_load(options.listing) ? node_loads(daemon, nodes) : Json();
   std::vector<Json> rows;
   bool any_error = false;
   for (const Json& node : nodes) {
@@ -66,6 +112,7 @@ Result<int> list_nodes(const LsOptions& options, const Daemon& daemon) {
                     {"EngineVersion", text_at(node, "/Description/Engine/EngineVersion")},
                     {"Self", is_self},
                     {"TLSStatus", tls_status(node, info)}});
+    add_node_load(node, loads, rows.back());
     if (!error.empty()) rows.back()["Error"] = error;
   }
   sort_rows(rows, "/Hostname");
@@ -75,6 +122,7 @@ Result<int> list_nodes(const LsOptions& options, const Daemon& daemon) {
                                  {"AVAILABILITY", "Availability"},
                                  {"MANAGER STATUS", "ManagerStatus"},
                                  {"ENGINE VERSION", "EngineVersion"}};
+  if (!loads.is_null()) columns.insert(columns.end(), {{"CPU", "CPU"}, {"MEMORY", "Memory"}});
   if (any_error) columns.push_back({"ERROR", "Error"});
   SKEP_TRY(print_listing(columns, rows, options.listing));
   return 0;

@@ -30,7 +30,6 @@ namespace skep::api {
 namespace {
 
 constexpr std::chrono::seconds kNodeAnswerLimit{15};  // a node gives up on its drivers after 10 s
-constexpr std::chrono::seconds kAllNodesLimit{20};
 constexpr size_t kNodesAskedAtOnce = 128;
 constexpr size_t kNodesAskedWithoutDelay = 16;
 constexpr std::chrono::milliseconds kAskingInterval{8};  // longer than a handshake
@@ -321,12 +320,13 @@ asio::awaitable<void> wait_to_ask(base::MonoTime begun, size_t index) {
 }
 
 asio::awaitable<void> for_many_nodes(Context& context, size_t count,
-                                     std::function<asio::awaitable<void>(size_t)> step) {
+                                     std::function<asio::awaitable<void>(size_t)> step,
+                                     std::chrono::seconds limit) {
   async::CoroutineGroup group(context.loop.get_executor());
   size_t next = 0;
   for (size_t i = 0; i < std::min(kNodesAskedAtOnce, count); ++i)
     group.start(step_through(step, next, count));
-  co_await group.done_by(base::mono_time() + kAllNodesLimit);
+  co_await group.done_by(base::mono_time() + limit);
   group.cancel();
   co_await group.done();
 }

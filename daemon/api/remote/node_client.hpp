@@ -73,10 +73,11 @@ Status may_ask_nodes(size_t count, const std::string& instead);
 // loop. Sleeps until `begun` plus a delay that grows with `index`, and is zero for the first few.
 asio::awaitable<void> wait_to_ask(base::MonoTime begun, size_t index);
 
-// Calls step(0) to step(count - 1), many concurrently. After 20 s it cancels the running calls and
-// skips the rest. All calls have ended when it returns. The caller must not cancel it.
+// Calls step(0) to step(count - 1), many concurrently. After `limit` it cancels the running calls
+// and skips the rest. All calls have ended when it returns. The caller must not cancel it.
 asio::awaitable<void> for_many_nodes(Context& context, size_t count,
-                                     std::function<asio::awaitable<void>(size_t)> step);
+                                     std::function<asio::awaitable<void>(size_t)> step,
+                                     std::chrono::seconds limit = std::chrono::seconds(20));
 
 constexpr size_t kInspectBytesMax = 4 << 20;  // as large as a spec may be
 using BodyCheck = std::function<Status(std::string_view)>;

@@ -2,7 +2,8 @@
 // all nodes.
 //
 //   GET  /skep/v1/drivers                    [{"Name", "Version", "Kind", "Source", "Health", "Reason", "InUse",
-//                                            "Count", "Nodes": [NAME..], "IsOnAll"}..], one for the nodes that agree
+//                                            "Count", "Nodes": [NAME..], "IsOnAll"}..], one for the nodes that agree;
+//                                            with ?node=ID, only that node's
 //   GET  /skep/v1/plugins                    {"plugins": [PLUGIN..], "lb": {"used": NAME | null,
 //                                            "passed_over": [{"name", "reason"}..]}}
 //   POST /skep/v1/plugins/reload             loads new sections, and rereads `balancers` -> the list above
@@ -152,7 +153,7 @@ Answer list_plugins(Context& context, const Request&, Exchange&) {
 }
 
 // Groups the nodes' reports. A plugin that a node doesn't run has the health "failed" or "declined" there.
-Json cluster_drivers(const store::View& view) {
+Json cluster_drivers(const store::View& view, std::string_view only) {
   constexpr size_t kNamesMax = 3;
   constexpr const char* kSources[] = {"shipped", "skepd.toml", "cluster"};
   constexpr const char* kHealths[] = {"ready", "not ready", "failing"};
@@ -160,7 +161,7 @@ Json cluster_drivers(const store::View& view) {
   size_t nodes = 0;
   const store::Row<model::Cluster> cluster = view.cluster();
   view.each_node([&](const store::Row<model::Node>& node) {
-    if (node->has_left()) return;
+    if (node->has_left() || (!only.empty() && only != node->id.str())) return;
     ++nodes;
     const auto add = [&](const model::DriverReport& driver, const char* health,
                          const std::string& reason) {
@@ -207,12 +208,12 @@ Json cluster_drivers(const store::View& view) {
   return rows;
 }
 
-Answer list_cluster_drivers(Context& context, const Request&, Exchange&) {
+Answer list_cluster_drivers(Context& context, const Request& request, Exchange&) {
   LargeRead read = co_await LargeRead::begin(context);
   SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
   std::string text;
   const auto print = [&] {
-    text = json_text(cluster_drivers(*store));
+    text = json_text(cluster_drivers(*store, request.query_value("node")));
     return Status();
   };
   SKEP_CO_TRY(co_await read.run(print));

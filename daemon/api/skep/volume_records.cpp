@@ -1,13 +1,14 @@
 // Keeps the record of volumes in step with users' requests, and serves it under /skep/v1.
 //
 //   GET    /volume-records?name=&node=   [{"Name", "Node", "Hostname", "State", "Shared", "Services",
-//                                         "Stack"}]
+//                                         "Stack", "ID", "Copies": [{"Node", "Hostname", "State"}]}]
 //   POST   /volume-records?name=&node=   adds a row for a path, if that node has its own files there; the body
 //                                        is {"Labels"}
 //   DELETE /volume-records?name=&node=   forgets a row. The volume's files, if any, stay
 //
 // `node` is an id. "State" is expected, confirmed or lost. An administrator also gets "Driver" and
-// "DriverOpts", if the managers know them.
+// "DriverOpts", if the managers know them. A copy is incoming, standby or spare. With `all=1`, the list also
+// has the data of which only such copies are left, in the state "removed".
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/skep/volume_records.hpp"
 
@@ -63,19 +64,33 @@ asio::awaitable<Status> record_removal(Context& context, std::string name, model
   co_return co_await tell_leader(context, news);
 }
 
+nlohmann::json copies_of_record(const store::View& store, const model::Data& data) {
+  constexpr const char* kStates[] = {"incoming", "standby", "spare"};
+  nlohmann::json all = nlohmann::json::array();
+  for (const model::DataCopy& copy : data.copies) {
+    const store::Row<model::Node> node = store.node(copy.node);
+    all.push_back({{"Node", copy.node.str()},
+                   {"Hostname", node ? node->description.hostname : copy.hostname},
+                   {"State", kStates[static_cast<size_t>(copy.state)]}});
+  }
+  return all;
+}
+
 Result<List> select_records(const store::View& store, const Request& request) {
   const std::string_view name = request.query_value("name"), node = request.query_value("node");
+  const bool wants_all = request.query_flag("all");
   std::vector<store::Row<model::Data>> rows;
   store.each<model::Data>([&](const store::Row<model::Data>& row) {
-    if (!row->is_removed() && (name.empty() || name == row->name) &&
-        (node.empty() || node == row->node.str()))
+    if ((!row->is_removed() || (wants_all && !row->copies.empty())) &&
+        (name.empty() || name == row->name) && (node.empty() || node == row->node.str()))
       rows.push_back(row);
   });
   return list_of(std::move(rows), [&](const store::Row<model::Data>& row) {
     const bool is_expected = row->state == model::Data::State::expected;
-    const char* state = data::is_lost(store, *row) ? "lost"
-                        : is_expected              ? "expected"
-                                                   : "confirmed";
+    const char* state = row->is_removed()            ? "removed"
+                        : data::is_lost(store, *row) ? "lost"
+                        : is_expected                ? "expected"
+                                                     : "confirmed";
     const store::Row<model::Node> own = store.node(row->node);
     nlohmann::json json = {{"Name", row->name},
                            {"Node", row->node.str()},
@@ -89,6 +104,8 @@ Result<List> select_records(const store::View& store, const Request& request) {
         json["Services"].push_back(mount.service);
     }
     json["Stack"] = row->owner;
+    json["ID"] = row->id.str();
+    json["Copies"] = copies_of_record(store, *row);
     if (row->driver && request.principal.role == Role::admin) {
       json["Driver"] = model::volume_driver_name(row->driver->name);
       json["DriverOpts"] = row->driver->options;

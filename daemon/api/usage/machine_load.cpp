@@ -7,7 +7,6 @@
 #include <algorithm>
 #include <fstream>
 #include <map>
-#include <utility>
 
 #include "daemon/api/handler/context.hpp"
 #include "daemon/base/async/sleep.hpp"
@@ -35,23 +34,26 @@ Status read_cpu_ticks(CpuTicks& ticks) {
   return {};
 }
 
+// Replaces `last` with a new reading, and records the load between the two.
+asio::awaitable<void> measure_cpu(Context& context, CpuTicks& last) {
+  const CpuTicks before = last;
+  const auto read = [&last] { return read_cpu_ticks(last); };
+  const Status is_read = co_await context.shared.kernel_reads.run(read);
+  if (!is_read) base::log_warning("api", "measuring the load: " + is_read.error().message);
+  if (last.all <= before.all || last.busy < before.busy) co_return;
+  const double share =
+      static_cast<double>(last.busy - before.busy) / static_cast<double>(last.all - before.all);
+  context.shared.records.busy_nano_cpus = static_cast<uint64_t>(
+      std::min(share, 1.0) * 1e9 * static_cast<double>(::sysconf(_SC_NPROCESSORS_ONLN)));
+}
+
 }  // namespace
 
+// The first figure is the average since the machine's start, so the second follows soon.
 asio::awaitable<void> record_machine_load(Context& context) {
-  CpuTicks before, now;
-  const auto read = [&now] { return read_cpu_ticks(now); };
-  while (true) {
-    const Status is_read = co_await context.shared.kernel_reads.run(read);
-    if (!is_read) base::log_warning("api", "measuring the load: " + is_read.error().message);
-    if (now.all > before.all && now.busy >= before.busy) {
-      const double share =
-          static_cast<double>(now.busy - before.busy) / static_cast<double>(now.all - before.all);
-      context.shared.records.busy_nano_cpus = static_cast<uint64_t>(
-          std::min(share, 1.0) * 1e9 * static_cast<double>(::sysconf(_SC_NPROCESSORS_ONLN)));
-    }
-    // The first figure is the average since the machine's start, so the second follows soon.
-    const bool is_first = std::exchange(before, now).all == 0 && is_read;
-    const std::chrono::nanoseconds pause = is_first ? kFirstMachineLoadAfter : kMachineLoadPeriod;
+  CpuTicks last;
+  for (std::chrono::milliseconds pause = kFirstMachineLoadAfter;; pause = kMachineLoadPeriod) {
+    co_await measure_cpu(context, last);
     co_await async::sleep_for(pause);
   }
 }

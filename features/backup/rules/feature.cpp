@@ -79,8 +79,7 @@ std::string assess_backups(const store::View& view, model::WallTime now,
     warn("runs", "the last backup failed", why);
   if (const std::string why = why_overdue(state, now); !why.empty())
     warn("runs", "a backup is overdue", why);
-  const std::string minute = second_text(state.succeeded_at).substr(0, 16);
-  return (state.succeeded_at ? "the last complete one is from " + minute + " UTC"
+  return (state.succeeded_at ? "the last complete one is from " + second_text(state.succeeded_at)
                              : "none of the whole cluster is complete yet") +
          (state.running_on ? "; one is running" : "") +
          (state.progress.empty() ? "" : " (" + state.progress + ")");

@@ -40,7 +40,8 @@ COMMAND_S = 300
 # What differs from run to run, and the word that stands for it in a comparison.
 VOLATILE = {
     r"SWMTKN-[\w-]+": "TOKEN",
-    r"(?<= )\d+\.\d+\.\d+(-rc\d+)?$": "VERSION",  # the last column of `node ls`
+    r"\d+% of \d+ +\d+% of [\d.]+\w+": "LOAD",  # the last columns of `node ls`, and the one before them
+    r"(?<= )\d+\.\d+\.\d+(-rc\d+)?(?=$| +LOAD| +- )": "VERSION",
     r"\d{4}-\d\d-\d\d[T ][\d:.]+Z?": "TIME",
     r"(?i)(less than a|about an?|\d+) (second|minute|hour)s?\b|\b\d[\d.]* ?m?s\b": "DURATION",
     r"\b\d[\d.]*([kMG]?B| bytes)\b": "SIZE",
