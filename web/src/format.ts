@@ -10,14 +10,32 @@ export function printable(text: string): string {
     .replace(/[\x7f-\x9f\u202a-\u202e\u2066-\u2069]/g, "\ufffd");
 }
 
+// How the server writes a time or a day into a sentence. It is a word of its own, and so no part of a name.
+const SERVER_TIME =
+  /(?<=^|[\s(])(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d:\d\d)(?:\.\d+)?(?:Z| UTC)|(?! \d\d:))(?=[,;:.)]*(?:\s|$))/g;
+
+/** Words of the server, with its times in the page's form. Commands in backticks stay as they are. */
+export function prose(text: string): string {
+  function local(whole: string, date: string, time?: string) {
+    const at = Date.parse(time ? `${date}T${time}Z` : `${date}T12:00`);
+    return Number.isNaN(at) ? whole : time ? moment(at) : day(at);
+  }
+  const parts = printable(text).split(/(`[^`]+`)/);
+  return parts.map((part, index) => (index % 2 ? part : part.replace(SERVER_TIME, local))).join("");
+}
+
 /** A message of the API, with a capital and a full stop. A first word that looks like a name stays as it is. */
 export function sentence(text: string): string {
-  const capital = printable(text.trim()).replace(/^[a-z](?=[a-z']* )/, (letter) => letter.toUpperCase());
+  const capital = prose(text.trim()).replace(/^[a-z](?=[a-z']* )/, (letter) => letter.toUpperCase());
   return /[.?!]$/.test(capital) ? capital : `${capital}.`;
 }
 
 /** "1 task", "2 tasks". */
 export const count = (number: number, noun: string) => `${number} ${noun}${number === 1 ? "" : "s"}`;
+
+/** "a, b and 7 more". */
+export const some = (names: string[], most: number, total = names.length) =>
+  names.slice(0, most).join(", ") + (total > most ? ` and ${total - most} more` : "");
 
 /** "1.5 GiB". */
 export function bytes(size: number): string {
@@ -53,8 +71,12 @@ export const duration = (ms: number) =>
 /** "14:05:09", in the browser's time zone. */
 export const clock = (time: string | number) => new Date(time).toTimeString().slice(0, 8);
 
-/** "Jan 9", in the browser's time zone. */
-export const day = (time: string | number) => new Date(time).toLocaleDateString("en", { month: "short", day: "numeric" });
+/** "Jan 9", in the browser's time zone. A day of another year has its year. */
+export function day(time: string | number): string {
+  const date = new Date(time);
+  const year = date.getFullYear() === new Date().getFullYear() ? undefined : "numeric";
+  return date.toLocaleDateString("en", { month: "short", day: "numeric", year });
+}
 
 /** "Jan 9, 14:05:09": how the page writes a point in time. */
 export const moment = (time: string | number) => `${day(time)}, ${clock(time)}`;

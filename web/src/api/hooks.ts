@@ -23,14 +23,16 @@ export function useAbortable(start: (signal: AbortSignal) => void, inputs: unkno
   }, inputs);
 }
 
+type GetOptions<T> = { version?: unknown; poll?: boolean; get?: (path: string) => Promise<T> };
+
 /** Gets `path`, and again when `version` changes or after an error. With `poll`, also regularly in a visible tab. */
-export function useGet<T>(path: string, { version, poll }: { version?: unknown; poll?: boolean } = {}): Answer<T> {
+export function useGet<T>(path: string, { version, poll, get }: GetOptions<T> = {}): Answer<T> {
   const [answer, setAnswer] = useState<Answer<T>>({});
   useAbortable(
     (signal) => {
       async function load() {
         if (signal.aborted) return;
-        const next = await call<T>("GET", path).then(
+        const next = await (get?.(path) ?? call<T>("GET", path)).then(
           (data) => ({ data, error: undefined }),
           (error) => ({ error: messageOf(error) }),
         );
@@ -43,6 +45,28 @@ export function useGet<T>(path: string, { version, poll }: { version?: unknown; 
     [path, version, poll, cluster.resets, cluster.status.Leader],
   );
   return answer;
+}
+
+const IDS_ASKED_MAX = 64; // the limit of /skep/v1/load
+const openQuestions = new Map<string, { ids: Set<string>; answer: Promise<Record<string, unknown>> }>();
+
+/** Polls `route?key=ID`, which answers by id, or gives null. The rows of a table share one request. */
+export function useGetById<T>(route: string, key: string, id: string, version?: unknown): Answer<T | null> {
+  async function get() {
+    const start = `${route}?${key}=`;
+    let question = openQuestions.get(start);
+    if (!question || question.ids.size === IDS_ASKED_MAX) {
+      const ids = new Set<string>();
+      const answer = new Promise((resolve) => setTimeout(resolve)).then(() => {
+        openQuestions.delete(start);
+        return call<Record<string, unknown>>("GET", start + [...ids].join(`&${key}=`));
+      });
+      openQuestions.set(start, (question = { ids, answer }));
+    }
+    question.ids.add(id);
+    return ((await question.answer)[id] ?? null) as T | null;
+  }
+  return useGet(id, { version, poll: true, get });
 }
 
 /** Makes a reader that passes each item of a stream to `add`. */

@@ -2,10 +2,11 @@
 // SPDX-License-Identifier: Apache-2.0
 import type { ComponentChildren } from "preact";
 import { useRef, useState } from "preact/hooks";
+import { refusal } from "../api/client";
 import { cluster } from "../api/cluster";
 import type { Answer } from "../api/hooks";
 import type { Labels, Service } from "../api/types";
-import { printable, sentence } from "../format";
+import { ago, moment, printable, prose, sentence } from "../format";
 import { colourOf, nodeName, type State } from "../model";
 
 export type Children = { children?: ComponentChildren };
@@ -16,12 +17,23 @@ export const href = (...parts: string[]) => `#/${parts.map(encodeURIComponent).j
 /** A state as a dot and a word. */
 export const Badge = ({ tone, text }: State) => <span class={`badge ${tone}`}>{text}</span>;
 
+/** How long ago that was. Pointing at it tells the time. */
+export const Age = ({ time }: { time: string }) => <time title={moment(time)}>{ago(time)}</time>;
+
 /** A service's name, with the colour of its tasks. */
 export const ServiceLink = ({ service }: { service: Service }) => (
   <a class="service" style={colourOf(service.ID)} href={href("services", service.Name)}>
     {service.Name}
   </a>
 );
+
+/** The services of these names, with commas between. Data outlives its service. */
+export function ServiceNames({ names }: { names: string[] }) {
+  const present = new Set([...cluster.services.values()].map(({ Name }) => Name));
+  const link = (name: string) =>
+    present.has(name) ? <a href={href("services", name)}>{printable(name)}</a> : `${printable(name)} (removed)`;
+  return <>{names.map((name, index) => [index > 0 && ", ", link(name)])}</>;
+}
 
 /** Nodes are addressed by id, since two can have the same name. */
 export const NodeLink = ({ id }: { id?: string }) => (id ? <a href={href("nodes", id)}>{nodeName(id)}</a> : null);
@@ -51,10 +63,11 @@ type TabsProps = { base: string[]; current: string; views: Record<string, Compon
 export function Tabs({ base, current, views }: TabsProps) {
   const hasTerminal = useRef(false);
   hasTerminal.current ||= current === "terminal";
+  const offered = Object.keys(views).filter((name) => name !== "terminal" || !refusal("deploy"));
   return (
     <>
       <nav class="tabs" aria-label="Details">
-        {Object.keys(views).map((name) => (
+        {offered.map((name) => (
           <a href={href(...base, name)} aria-current={name === current && "page"}>
             {name}
           </a>
@@ -106,14 +119,17 @@ export const Missing = ({ what }: { what: string }) => (
   </Empty>
 );
 
-/** A message of the API as a sentence. It quotes commands in backticks. */
-export const Message = ({ text }: { text: string }) => (
+/** Words of the API. It quotes commands in backticks. */
+export const Prose = ({ text }: { text: string }) => (
   <>
-    {sentence(text)
+    {prose(text)
       .split(/`([^`]+)`/)
       .map((part, index) => (index % 2 ? <code>{part}</code> : part))}
   </>
 );
+
+/** The same as a sentence. */
+export const Message = ({ text }: { text: string }) => <Prose text={sentence(text)} />;
 
 /** Nothing without an error. */
 export const Failure = ({ error, children }: { error?: string } & Children) =>

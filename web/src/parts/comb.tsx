@@ -6,7 +6,7 @@
 import { useLayoutEffect, useMemo, useRef } from "preact/hooks";
 import { cluster, tasksOf } from "../api/cluster";
 import type { Task } from "../api/types";
-import { printable } from "../format";
+import { prose } from "../format";
 import { colourOf, newestFirst, problemsOf, runs, slotOf, taskName, taskState } from "../model";
 import { href } from "./basics";
 
@@ -73,7 +73,7 @@ function Cell({ task, at, animated, labelled }: { task: Task; at: Point; animate
         class={`cell ${isFailing ? "critical" : tone}`}
         style={colourOf(task.Service)}
       >
-        <title>{printable(`${taskName(task)}: ${task.Error ?? text}`)}</title>
+        <title>{prose(`${taskName(task)}: ${task.Error ?? text}`)}</title>
         <path d={`M0 0${HEXAGON}`} />
         {labelled && <text>{service?.Name.replace(`${service.Stack}_`, "").replace(/^(.{4}).{2,}/, "$1…")}</text>}
       </g>

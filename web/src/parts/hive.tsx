@@ -4,11 +4,12 @@
 // All combs have the same size, so that loads compare at a glance. They grow with the busiest node, up to a budget.
 // SPDX-License-Identifier: Apache-2.0
 import { cluster, NO_NODE, tasksOf } from "../api/cluster";
-import { byName, count, resources } from "../format";
+import { byName, count } from "../format";
 import { isLive, isWanted, nodeState, roleOf, runs } from "../model";
 import { Badge, NodeLink } from "./basics";
 import { cellsOf, Comb } from "./comb";
 import { useFirst } from "./lists";
+import { NodeLoad } from "./load";
 
 const NODES_SHOWN = 24;
 const CELLS_MAX = 1200; // of all combs, so that a render stays short
@@ -37,7 +38,7 @@ export function Hive() {
             <Comb tasks={tasks} rings={rings} />
             <footer>
               <span>{count(tasks.filter(runs).length, "task")} running</span>
-              <span>{resources(node)}</span>
+              <NodeLoad node={node} />
             </footer>
           </article>
         ))}

@@ -3,7 +3,7 @@
 import { cluster } from "../api/cluster";
 import { useGet } from "../api/hooks";
 import type { Service } from "../api/types";
-import { ago, byName, fromNow, printable } from "../format";
+import { ago, byName, fromNow, moment, printable } from "../format";
 import { Badge, Failure, href, Message, Section } from "./basics";
 import { Table } from "./lists";
 
@@ -35,7 +35,7 @@ const Certificate = ({ State, Problem, ExpiresAt, Issuer }: HttpsName) => (
     <Badge tone={Problem && State !== "expired" ? "warning" : TONES[State]} text={State} />{" "}
     {ExpiresAt && (
       <small>
-        <time title={ExpiresAt}>{State === "expired" ? ago(ExpiresAt) : `expires ${fromNow(ExpiresAt)}`}</time>,{" "}
+        <time title={moment(ExpiresAt)}>{State === "expired" ? ago(ExpiresAt) : `expires ${fromNow(ExpiresAt)}`}</time>,{" "}
         {ISSUERS[Issuer]}
       </small>
     )}

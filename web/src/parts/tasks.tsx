@@ -1,13 +1,14 @@
-// A table of tasks, with their health. Only a task's node knows the results of its check, so each row asks for them.
+// A table of tasks, with their health and load. Only a task's node knows the results of its check, so each row asks for them.
 // SPDX-License-Identifier: Apache-2.0
 import { useRef } from "preact/hooks";
 import { knowsTasks } from "../api/cluster";
 import { useGet } from "../api/hooks";
 import type { Task } from "../api/types";
-import { ago, naturally, printable } from "../format";
+import { naturally, printable } from "../format";
 import { isWanted, newestFirst, runs, taskName, taskState } from "../model";
-import { Badge, Empty, href, NodeLink, Section, TooManyTasks } from "./basics";
+import { Age, Badge, Empty, href, NodeLink, Prose, Section, TooManyTasks } from "./basics";
 import { Table } from "./lists";
+import { TaskLoad } from "./load";
 
 const TASKS_SHOWN = 12;
 
@@ -38,7 +39,9 @@ function Health({ task }: { task: Task }) {
   );
 }
 
-const COLUMNS: Record<string, (task: Task) => preact.ComponentChildren> = {
+type Columns = Record<string, (task: Task) => preact.ComponentChildren>;
+
+const COLUMNS: Columns = {
   Task: (task) => (
     <>
       <a href={href("tasks", task.ID)}>{taskName(task)}</a> {task.Outdated && <small>other version</small>}
@@ -47,19 +50,31 @@ const COLUMNS: Record<string, (task: Task) => preact.ComponentChildren> = {
   State: (task) => <Badge {...taskState(task)} />,
   Node: (task) => <NodeLink id={task.Node} />,
   Since: (task) => (
-    <time title={task.Since}>
-      {taskState(task).text === "lost" && "started "}
-      {ago(task.Since)}
-    </time>
+    <>
+      {taskState(task).text === "lost" && <span class="muted">started </span>}
+      <Age time={task.Since} />
+    </>
   ),
+  Uses: (task) => runs(task) && <TaskLoad task={task} />,
   Details: (task) =>
-    task.Error ? printable(task.Error) : (runs(task) || taskState(task).text === "starting") && <Health task={task} />,
+    task.Error ? (
+      <Prose text={task.Error} />
+    ) : (
+      (runs(task) || taskState(task).text === "starting") && <Health task={task} />
+    ),
 };
+const { Uses: _, ...IDLE_COLUMNS } = COLUMNS;
 
 /** The tasks in the given order. */
 export const TaskTable = ({ tasks, empty }: { tasks: Task[]; empty?: string }) => (
   <div class="tasks">
-    <Table rows={tasks} id={(task) => task.ID} columns={COLUMNS} step={TASKS_SHOWN} empty={<Empty>{empty}</Empty>} />
+    <Table
+      rows={tasks}
+      id={(task) => task.ID}
+      columns={tasks.some(runs) ? COLUMNS : IDLE_COLUMNS}
+      step={TASKS_SHOWN}
+      empty={<Empty>{empty}</Empty>}
+    />
   </div>
 );
 

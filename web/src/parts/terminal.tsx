@@ -6,7 +6,7 @@ import { useAbortable } from "../api/hooks";
 import { stream } from "../api/stream";
 import type { Task } from "../api/types";
 import { naturally, sentence } from "../format";
-import { nodeName, runs, taskName } from "../model";
+import { nodeName, runs, slotOf, taskName } from "../model";
 import { Empty } from "./basics";
 
 const LIBRARY = "/ui/xterm.js";
@@ -59,18 +59,18 @@ async function runShell(taskId: string, box: HTMLElement, signal: AbortSignal, r
   if (!signal.aborted) terminal.options.disableStdin = true;
 }
 
-/** A terminal, with a choice among the running tasks. */
+/** A terminal, with a choice among the running tasks. Once it has a screen, the choice is the task of that screen. */
 export function Terminal({ tasks }: { tasks: Task[] }) {
   const box = useRef<HTMLDivElement>(null);
-  const choice = useRef<HTMLSelectElement>(null);
-  const [shell, setShell] = useState<{ taskId: string }>();
+  const [chosenId, setChosenId] = useState("");
+  const [shell, setShell] = useState<{ task: Task }>();
   const [note, setNote] = useState("");
   useAbortable(
     (signal) => {
       if (!shell) return;
       const report = (why: unknown) => void (signal.aborted || setNote(sentence(messageOf(why))));
       report("Shift+Tab moves the focus out. The shell stays open behind the tabs above");
-      runShell(shell.taskId, box.current!, signal, report).then(() => report("the shell has ended"), report);
+      runShell(shell.task.ID, box.current!, signal, report).then(() => report("the shell has ended"), report);
     },
     [shell],
   );
@@ -79,22 +79,32 @@ export function Terminal({ tasks }: { tasks: Task[] }) {
   if (refused) return <Empty>{sentence(refused)} Ask an administrator for another link.</Empty>;
   if (!shell && running.length === 0)
     return <Empty>A terminal needs a running task. The summary says why there is none.</Empty>;
+  const chosen = running.find(({ ID }) => ID === chosenId);
+  const next = chosen ?? running.find((task) => shell && slotOf(task) === slotOf(shell.task)) ?? running[0];
+  const shown = shell?.task ?? next!;
+  const isGone = running.every(({ ID }) => ID !== shown.ID);
+  const label = (task: Task) => `${taskName(task)} on ${nodeName(task.Node)}`;
+  function choose(id: string) {
+    setChosenId(id);
+    if (shell) setShell({ task: running.find(({ ID }) => ID === id)! });
+  }
   return (
     <>
       <link rel="stylesheet" href="/ui/xterm.css" />
       <div class="controls toolbar">
-        <select ref={choice} aria-label="Task">
+        <select aria-label="Task" value={shown.ID} onChange={(event) => choose(event.currentTarget.value)}>
+          {isGone && (
+            <option key={shown.ID} value={shown.ID} disabled>
+              {label(shown)} (no longer runs)
+            </option>
+          )}
           {running.map((task) => (
             <option key={task.ID} value={task.ID}>
-              {taskName(task)} on {nodeName(task.Node)}
+              {label(task)}
             </option>
           ))}
         </select>
-        <button
-          class="primary"
-          disabled={running.length === 0}
-          onClick={() => setShell({ taskId: choice.current!.value })}
-        >
+        <button class="primary" disabled={!next} onClick={() => (setChosenId(next!.ID), setShell({ task: next! }))}>
           Open a shell
         </button>
         <span class="muted" role="status">

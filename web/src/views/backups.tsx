@@ -6,7 +6,7 @@ import { cluster } from "../api/cluster";
 import { useGet } from "../api/hooks";
 import { ago, byName, bytes, duration, fromNow, printable } from "../format";
 import { nodeName } from "../model";
-import { Badge, Empty, Facts, Heading, href, Loaded, Message, Section } from "../parts/basics";
+import { Age, Badge, Empty, Facts, Heading, Loaded, Message, Section, ServiceNames } from "../parts/basics";
 import { Table } from "../parts/lists";
 import { Problems } from "../parts/problems";
 
@@ -19,19 +19,16 @@ type Settings = Record<"Schedule" | "Keep" | "NextRun" | "RunningOn" | "Progress
 type Coverage = Record<"Name" | "Kind" | "Node" | "Hostname" | "Method" | "CopiedAt", string> &
   Record<"HasCommand" | "Uncovered" | "Lost" | "LackedRoom" | "Unasked", boolean> & { Services: string[]; Bytes: number };
 
-const isChosen = ({ Method }: Coverage) => Method !== "" && Method !== "off";
 const idOf = ({ Name, Kind, Node }: Coverage) => `${Name} ${Kind} ${Node}`;
-const age = (time: string) => <time title={time}>{ago(time)}</time>;
-const serviceLink = (name: string) => <a href={href("services", name)}>{printable(name)}</a>;
 
 const VOLUME_COLUMNS = {
   "Volume or folder": ({ Name }: Coverage) => printable(Name),
   Node: ({ Kind, Hostname }: Coverage) => (Kind === "local" ? printable(Hostname) : `${Kind} volume`),
-  Services: ({ Services }: Coverage) => Services.map((name, index) => [index > 0 && ", ", serviceLink(name)]),
+  Services: ({ Services }: Coverage) => <ServiceNames names={Services} />,
 };
 
 const RUN_COLUMNS = {
-  Started: (run: Run) => age(run.StartedAt),
+  Started: (run: Run) => <Age time={run.StartedAt} />,
   Duration: (run: Run) => duration(Date.parse(run.EndedAt) - Date.parse(run.StartedAt)),
   Result: ({ Complete, Backup, Failure }: Run) => (
     <>
@@ -44,19 +41,23 @@ const RUN_COLUMNS = {
   Size: (run: Run) => run.Backup && bytes(run.Bytes),
 };
 
+/** `Uncovered` is set only while a service uses the data, but the files outlive the service. */
+function remedy({ Method, Uncovered }: Coverage): string {
+  if (Method) return "turn backups on";
+  return `${Uncovered ? "add" : "no service uses it: give the volume"} the label \`skep.backup=pause\``;
+}
+
 function Uncovered({ volumes, settings }: { volumes: Coverage[]; settings: Settings }) {
-  const rows = volumes.filter((one) => one.Uncovered || (!settings.On && isChosen(one)));
+  const rows = volumes.filter((one) => !one.Lost && (!one.Method || (!settings.On && one.Method !== "off")));
   if (rows.length === 0) return null;
-  const remedy = (one: Coverage) => (
-    <Message text={one.Uncovered ? "add the label `skep.backup=pause`" : "turn backups on"} />
-  );
+  const columns = { ...VOLUME_COLUMNS, "To save it": (one: Coverage) => <Message text={remedy(one)} /> };
   return (
     <Section title="Not covered by any backup">
       <p class="notice">
         This data isn't being saved. A label goes on its service, or else on the volume. Use{" "}
         <code>skep.backup=off</code> for data that needs no backup.
       </p>
-      <Table rows={rows} id={idOf} step={10} empty={null} columns={{ ...VOLUME_COLUMNS, "To save it": remedy }} />
+      <Table rows={rows} id={idOf} step={10} empty={null} columns={columns} />
     </Section>
   );
 }
@@ -79,7 +80,7 @@ function newestCopy(one: Coverage, lastRun?: Run) {
   ];
   return (
     <>
-      {one.CopiedAt ? [age(one.CopiedAt), `, ${bytes(one.Bytes)}`] : <span class="muted">no copy</span>}
+      {one.CopiedAt ? [<Age time={one.CopiedAt} />, `, ${bytes(one.Bytes)}`] : <span class="muted">no copy</span>}
       {marks.map((mark) => mark && <div>{mark}</div>)}
     </>
   );
@@ -107,7 +108,7 @@ function Report({ settings, volumes }: { settings: Settings; volumes: Coverage[]
             step={5}
             empty={null}
             columns={{
-              Service: (one) => serviceLink(one.Service),
+              Service: (one) => <ServiceNames names={[one.Service]} />,
               "Paused for": (one) => duration(one.Duration / 1e6),
             }}
           />

@@ -2,11 +2,11 @@
 // SPDX-License-Identifier: Apache-2.0
 import { useState } from "preact/hooks";
 import { refusal } from "../api/client";
-import { useGet } from "../api/hooks";
+import { useGet, type Answer } from "../api/hooks";
 import type { Node } from "../api/types";
-import { clock, count, printable } from "../format";
+import { count, moment, printable, some } from "../format";
 import type { Tone } from "../model";
-import { Badge, Empty, Heading, Loaded } from "../parts/basics";
+import { Badge, Empty, Failure, Heading, Loaded, Prose } from "../parts/basics";
 import { EachNode, useNodeGet } from "../parts/each_node";
 import { Table } from "../parts/lists";
 
@@ -25,10 +25,8 @@ type Reported = { Description?: { Engine?: { Plugins?: { Type: string; Name: str
 const LINES_SHOWN = 50;
 const TONES: Record<string, Tone> = { ready: "ok", failing: "critical", failed: "critical", unavailable: "idle", declined: "idle" };
 
-function state(driver: Driver) {
-  if (driver.state !== "serving") return <Badge tone="critical" text={driver.state} />;
-  return <Badge tone={driver.probe.state === "ready" ? "ok" : "warning"} text={driver.probe.state.replace("_", " ")} />;
-}
+/** The manager's verdict, in the summary and for each node. It knows which drivers a node can do without. */
+const state = (health = "not reported yet") => <Badge tone={TONES[health] ?? "warning"} text={health} />;
 
 /** What `skep plugin ls` shows on a manager. */
 const Summary = () => (
@@ -44,13 +42,10 @@ const Summary = () => (
               {printable(Name)} <small>{printable(Version)}</small>
             </>
           ),
-          State: ({ Health }) => (
-            <Badge tone={TONES[Health] ?? "warning"} text={Health} />
-          ),
-          Nodes: ({ IsOnAll, Count, Nodes }) =>
-            IsOnAll ? "all" : printable(Nodes.join(", ")) + (Count > Nodes.length ? ` and ${Count - Nodes.length} more` : ""),
+          State: ({ Health }) => state(Health),
+          Nodes: ({ IsOnAll, Count, Nodes }) => (IsOnAll ? "all" : printable(some(Nodes, Nodes.length, Count))),
           Source: (group) => group.Source,
-          Details: ({ InUse, Reason }) => printable(Reason || (InUse ? "the balancer in use" : "")),
+          Details: ({ InUse, Reason }) => <Prose text={Reason || (InUse ? "the balancer in use" : "")} />,
         }}
       />
     )}
@@ -64,15 +59,17 @@ const Lines = ({ node, name }: { node: Node; name: string }) => (
       <pre class="console">
         {lines
           .slice(-LINES_SHOWN)
-          .map(({ time, level, text }) => printable(`${clock(time)} ${level}: ${text}`))
+          .map(({ time, level, text }) => printable(`${moment(time)} ${level}: ${text}`))
           .join("\n") || printable(`${name} has written nothing.`)}
       </pre>
     )}
   </Loaded>
 );
 
-/** A node's drivers, as `skep --node NODE plugin ls` shows them. */
-const Plugins = ({ node, showLines }: { node: Node; showLines: (name: string) => void }) => (
+type PluginsProps = { node: Node; verdicts: Answer<Group[]>; showLines: (name: string) => void };
+
+/** A node's drivers, as `skep --node NODE plugin ls` lists them. */
+const Plugins = ({ node, verdicts, showLines }: PluginsProps) => (
   <Loaded answer={useNodeGet<{ plugins: Driver[]; lb: { used: string | null } }>(node, "/skep/v1/plugins")}>
     {({ plugins, lb }) => (
       <Table
@@ -85,19 +82,21 @@ const Plugins = ({ node, showLines }: { node: Node; showLines: (name: string) =>
               {driver.name} <small>{driver.version}</small>
             </>
           ),
-          State: state,
+          State: ({ name }) => verdicts.data && state(verdicts.data.find(({ Name }) => Name === name)?.Health),
           Kind: (driver) =>
             driver.interfaces.flatMap((name) => /^skep\.(?!base)(\w+)\//.exec(name)?.[1] ?? []).join(", "),
-          Details: ({ name, reason, probe, restarts }) =>
-            printable(
-              [
+          Details: ({ name, state, reason, probe, restarts }) => (
+            <Prose
+              text={[
                 name === lb.used && "the balancer in use",
+                state !== "serving" && state,
                 restarts && count(restarts, "restart"),
                 reason || probe.reason,
               ]
                 .filter(Boolean)
-                .join("; "),
-            ),
+                .join("; ")}
+            />
+          ),
           ...(!refusal("admin") && {
             Log: ({ name }: Driver) => <button onClick={() => showLines(name)}>Show</button>,
           }),
@@ -112,10 +111,12 @@ export function NodeDrivers({ node }: { node: Node }) {
   const answer = useGet<Reported>(`/nodes/${node.ID}`, { version: node.Version });
   const reported = answer.data?.Description?.Engine?.Plugins ?? [];
   const names = reported.filter(({ Type }) => Type === "Network").map(({ Name }) => Name);
+  const verdicts = useGet<Group[]>(`/skep/v1/drivers?node=${node.ID}`, { version: node.Version });
   const [logged, setLogged] = useState("");
   return (
     <>
-      <Plugins node={node} showLines={(name) => setLogged(name === logged ? "" : name)} />
+      <Failure error={verdicts.error} />
+      <Plugins node={node} verdicts={verdicts} showLines={(name) => setLogged(name === logged ? "" : name)} />
       {logged && <Lines key={logged} node={node} name={logged} />}
       {names.length > 0 && <p>Network drivers by name: {printable(names.join(", "))}</p>}
     </>

@@ -2,11 +2,12 @@
 // SPDX-License-Identifier: Apache-2.0
 import { useState } from "preact/hooks";
 import { Confirm } from "../actions/dialog";
-import { call } from "../api/client";
+import { call, refusal } from "../api/client";
 import { cluster } from "../api/cluster";
 import { useGet } from "../api/hooks";
-import { clock, duration, printable, shell } from "../format";
-import { Badge, Failure, Section } from "../parts/basics";
+import { duration, moment, printable, shell } from "../format";
+import type { Tone } from "../model";
+import { Badge, Failure, Message, Section } from "../parts/basics";
 import { Table } from "../parts/lists";
 
 /** An element of GET /skep/v1/standbys. Durations are nanoseconds. */
@@ -18,15 +19,22 @@ export type Standby = {
   Node: string;
   Hostname: string;
   State: string;
+  /** Empty for a user of some stacks. */
   Problem: string;
+  /** Tells of a recent promotion without a person. */
+  Promotion: string;
   CanPromote: boolean;
   HasLeft: boolean;
   Copy: { Node: string; Hostname: string; TakenAt: string; Age: number } | null;
 };
 
+const TONES: Record<string, Tone> = { ok: "ok", checking: "busy", copying: "busy", moving: "busy", down: "critical" };
+
+const toneOf = ({ State, Problem }: Standby) => (State === "ok" && Problem ? "warning" : (TONES[State] ?? "warning"));
 const ageOf = ({ Copy }: Standby) => duration(Math.ceil(Copy!.Age / 1e9) * 1000);
 
-function Promote({ standby, onClose }: { standby: Standby; onClose(): void }) {
+/** Asks before the copy becomes the live volume. Requires `CanPromote`. */
+export function Promote({ standby, onClose }: { standby: Standby; onClose(): void }) {
   const { ID, Name, Hostname, Copy } = standby;
   return (
     <Confirm
@@ -39,7 +47,7 @@ function Promote({ standby, onClose }: { standby: Standby; onClose(): void }) {
       onClose={onClose}
     >
       <p>
-        {Name} will start on {printable(Copy!.Hostname)}, from its copy of {clock(Copy!.TakenAt)}. All that it wrote later will be missing.
+        {Name} will start on {printable(Copy!.Hostname)}, from its copy of {moment(Copy!.TakenAt)}. All that it wrote later will be missing.
       </p>
       {standby.State === "down" && !standby.HasLeft && (
         <p>
@@ -59,6 +67,7 @@ export function Standbys() {
   if (!data?.length) return <Failure error={error} />;
   return (
     <Section title="Standby copies">
+      <Failure error={error} />
       <Table
         rows={data}
         id={({ ID }) => ID}
@@ -70,10 +79,22 @@ export function Standbys() {
           Standby: (one) => one.Copy && `${printable(one.Copy.Hostname)}, ${ageOf(one)} behind`,
           State: (one) => (
             <>
-              <Badge tone={one.Problem ? "warning" : "ok"} text={one.State} /> {printable(one.Problem)}{" "}
-              {one.CanPromote && <button class="danger" onClick={() => setPromoting(one)}>Promote</button>}
+              <Badge tone={toneOf(one)} text={one.State} />
+              {[one.Problem, one.Promotion].filter(Boolean).map((text) => (
+                <div>
+                  <Message text={text} />
+                </div>
+              ))}
             </>
           ),
+          ...(!refusal("admin") && {
+            "": (one: Standby) =>
+              one.CanPromote && (
+                <button class="danger" onClick={() => setPromoting(one)}>
+                  Promote
+                </button>
+              ),
+          }),
         }}
       />
       {promoting && <Promote standby={promoting} onClose={() => (setPromoting(undefined), setClosed(closed + 1))} />}

@@ -1,12 +1,14 @@
-// Volumes: those of the cluster, with where they are attached, and then each node's own.
+// Volumes: all data with its copies, the cluster volumes with where they are attached, and then each node's own list.
 // SPDX-License-Identifier: Apache-2.0
+import { session } from "../api/client";
 import { cluster } from "../api/cluster";
 import { useGet } from "../api/hooks";
 import type { Node } from "../api/types";
-import { ago, byName, printable } from "../format";
-import { Badge, Empty, Heading, Loaded, Section } from "../parts/basics";
+import { byName, printable } from "../format";
+import { Age, Badge, Empty, Heading, Loaded, Message, Prose, Section } from "../parts/basics";
+import { COPY_NAMES, DataTable, useData } from "../parts/data";
 import { EachNode, useNodeGet } from "../parts/each_node";
-import { Table } from "../parts/lists";
+import { Table, useSearch } from "../parts/lists";
 import { Standbys } from "./standbys";
 
 type Attachment = { Node: string; State: string; Error?: string; WaitsFor?: string; Users?: string[] };
@@ -23,15 +25,21 @@ const nameOf = (volume: Volume) => printable(volume.Name);
 const COLUMNS = {
   Volume: nameOf,
   Driver: (volume: Volume) => volume.Driver,
-  Created: (volume: Volume) => ago(volume.CreatedAt),
+  Created: (volume: Volume) => <Age time={volume.CreatedAt} />,
 };
 
-/** A node's volumes, with the running containers that use them. */
+/** A node's volumes, with the running containers that use them. Not for a user of some stacks. */
 export function NodeVolumes({ node }: { node: Node }) {
   const containers = useNodeGet<Container[]>(node, "/containers/json");
+  const { data = [] } = useData();
   function users(volume: Volume) {
+    for (const { Name, Hostname, Copies } of data) {
+      const copy = Name === volume.Name && Copies.find(({ Node }) => Node === node.ID);
+      if (copy) return <span class="muted">{printable(`${COPY_NAMES[copy.State]} of the data on ${Hostname}`)}</span>;
+    }
     const using = containers.data?.filter(({ Mounts }) => Mounts?.some(({ Name }) => Name === volume.Name));
-    return containers.error ?? using?.map(({ Names }) => Names[0]?.replace(/^\/|\.\w{25}$/g, "")).join(", "); // without a task's id
+    if (containers.error) return <span title={containers.error}>its users are unknown</span>;
+    return using?.map(({ Names }) => Names[0]?.replace(/^\/|\.\w{25}$/g, "")).join(", "); // without a task's id
   }
   return (
     <Loaded answer={useNodeGet<{ Volumes: Volume[] }>(node, "/volumes")}>
@@ -40,11 +48,7 @@ export function NodeVolumes({ node }: { node: Node }) {
           rows={byName(Volumes.filter((volume) => !volume.ClusterVolume))}
           id={nameOf}
           columns={{ ...COLUMNS, "In use by": users }}
-          empty={
-            <Empty>
-              None here. A service gets one with <code>--mount source=data,target=/data</code>.
-            </Empty>
-          }
+          empty={<Empty>This node has no volumes.</Empty>}
         />
       )}
     </Loaded>
@@ -53,7 +57,10 @@ export function NodeVolumes({ node }: { node: Node }) {
 
 const attachment = ({ Node, State, Error, WaitsFor, Users }: Attachment) => (
   <p>
-    {Node}: {State} <small>{printable(Error ?? WaitsFor ?? Users?.join(", ") ?? "")}</small>
+    {Node}: {State}{" "}
+    <small>
+      <Prose text={Error ?? WaitsFor ?? Users?.join(", ") ?? ""} />
+    </small>
   </p>
 );
 
@@ -70,7 +77,8 @@ function ClusterVolumes({ volumes }: { volumes: Volume[] }) {
           State: ({ Status }) =>
             Status && (
               <>
-                <Badge tone={Status.Error ? "warning" : "ok"} text={Status.State} /> {printable(Status.Error ?? "")}
+                <Badge tone={Status.Error ? "warning" : "ok"} text={Status.State} />
+                <div>{Status.Error && <Message text={Status.Error} />}</div>
               </>
             ),
           Nodes: ({ Status }) => Status?.Attachments.map(attachment),
@@ -81,13 +89,21 @@ function ClusterVolumes({ volumes }: { volumes: Volume[] }) {
 }
 
 /** The view at #/volumes. */
-export const Volumes = () => (
-  <>
-    <Heading title="Volumes" about="A cluster volume follows its task. A local one stays on its node." />
-    <Loaded answer={useGet<{ Volumes: Volume[] }>("/volumes", { version: cluster.listsVersion })}>
-      {({ Volumes }) => <ClusterVolumes volumes={Volumes.filter((volume) => volume.ClusterVolume)} />}
-    </Loaded>
-    <Standbys />
-    <EachNode Part={NodeVolumes} />
-  </>
-);
+export function Volumes() {
+  const { field, matches } = useSearch("Search data");
+  return (
+    <>
+      <Heading title="Volumes" about="A cluster volume follows its task. A local one stays on its node.">
+        {field}
+      </Heading>
+      <Standbys />
+      <Section title="Data and its copies">
+        <DataTable wanted={matches} />
+      </Section>
+      <Loaded answer={useGet<{ Volumes: Volume[] }>("/volumes", { version: cluster.listsVersion })}>
+        {({ Volumes }) => <ClusterVolumes volumes={Volumes.filter((volume) => volume.ClusterVolume)} />}
+      </Loaded>
+      {!session.login?.Stacks && <EachNode Part={NodeVolumes} />}
+    </>
+  );
+}
