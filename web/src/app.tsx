@@ -8,7 +8,7 @@ import { logIn, logOut, messageOf, session } from "./api/client";
 import { cluster, watch } from "./api/cluster";
 import { useAbortable } from "./api/hooks";
 import { redraw, useRedraws } from "./api/redraw";
-import { Badge, Command, Failure, href, Missing, type Children } from "./parts/basics";
+import { Badge, Command, Empty, Failure, href, Missing, type Children } from "./parts/basics";
 import "./style/base.css";
 import "./style/layout.css";
 import "./style/pictures.css";
@@ -25,21 +25,23 @@ import { TaskView } from "./views/task";
 import { Volumes } from "./views/volumes";
 
 const SECTIONS = ["", "services", "stacks", "nodes", "volumes", "backups", "secrets", "drivers", "events"];
-const STACK_SECTIONS = ["", "services", "stacks", "secrets", "events"]; // for a user of some stacks
+const STACK_SECTIONS = ["", "services", "stacks", "nodes", "volumes", "secrets", "events"]; // for a user of some stacks
 
 /** The parts of #/SECTION/NAME/TAB. Unlike decodeURIComponent, this accepts a broken escape. */
 function address() {
   const decode = (part: string) => new URLSearchParams(`part=${part}`).get("part")!;
-  const [, section = "", name = "", tab] = location.hash.split("/").map(decode);
-  return { section, name, tab: tab || "summary" };
+  const [, section = "", name = "", tab, at] = location.hash.split("/").map(decode);
+  return { section, name, tab: tab || "summary", at: Number(at) || undefined };
 }
 
-function View({ section, name, tab }: ReturnType<typeof address>) {
+function View({ section, name, tab, at }: ReturnType<typeof address>) {
+  if (session.login?.Stacks && SECTIONS.includes(section) && !STACK_SECTIONS.includes(section))
+    return <Empty>This view is about the whole cluster, and your login is for some stacks.</Empty>;
   switch (section) {
     case "":
       return <Overview />;
     case "services":
-      return name ? <ServiceView name={name} tab={tab} /> : <Services />;
+      return name ? <ServiceView name={name} tab={tab} at={at} /> : <Services />;
     case "tasks":
       return <TaskView id={name} tab={tab} />;
     case "stacks":
@@ -120,6 +122,7 @@ function Frame({ user, role }: { user: string; role: string }) {
         </div>
       </header>
       <div class="banner">
+        <Failure error={session.notice}>You are still logged in as before.</Failure>
         <Failure error={lost && `no connection: ${lost}`}>
           The page keeps trying. If this lasts, check that skepd runs, or run <code>skep ui</code> on another manager.
         </Failure>

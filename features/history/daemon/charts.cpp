@@ -4,14 +4,14 @@
 //       {"Times": [UNIX_S..], "NanoCPUs": [N | null..], "MemoryBytes": [..], "LargestBytes": [..],
 //        "Requests": [..], "Failures": [..], "Events": [ENTRY..], "Missing": [REASON..]}
 //   GET /skep/v1/stats/history/node?service=ID&span=NAME; without a service, all its tasks
-//       {"Points": [[AGE, CPU, MEMORY, LARGEST, REQUESTS, FAILURES]..], "Problem": TEXT}
+//       {"Points": "AGE CPU MEMORY LARGEST REQUESTS FAILURES AGE ..", "Problem": TEXT}
 //
 // Points have an age in place of a time, so the nodes' clocks may differ. Requests are counted by the leader.
 // SPDX-License-Identifier: Apache-2.0
-#include <array>
 #include <nlohmann/json.hpp>
 #include <set>
 
+#include "core/base/text.hpp"
 #include "core/rules/scopes.hpp"
 #include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/handler/lookup.hpp"
@@ -22,8 +22,6 @@
 
 namespace skep::history {
 namespace {
-
-using Points = std::vector<std::array<uint64_t, 6>>;
 
 constexpr size_t kPointBytesMax = 100;
 constexpr size_t kEventsShownMax = 200;
@@ -107,24 +105,41 @@ asio::awaitable<Result<nlohmann::json>> events_about(api::Context& context, cons
   co_return shown;
 }
 
-nlohmann::json columns_of(const std::vector<Use>& by_age, const Span& span, model::WallTime now) {
-  nlohmann::json json;
+// The fields of the answer that have a value for each point. A tree of JSON would take ten times as long.
+std::string columns_of(const std::vector<Use>& by_age, const Span& span, model::WallTime now) {
+  std::string text;
   const auto column = [&](const char* name, const auto& value_at) {
-    nlohmann::json& values = json[name];
-    for (size_t age = span.points; age-- > 0;) values.push_back(value_at(age));
+    text += std::string("\"") + name + "\":[";
+    for (size_t age = span.points; age-- > 0;)
+      text.append(value_at(age)).append(age > 0 ? "," : "],");
   };
   const auto of_tasks = [&](const char* name, uint64_t Use::*field, uint64_t unit) {
     column(name, [&](size_t age) {
-      return by_age[age].largest_kib > 0 ? nlohmann::json(by_age[age].*field * unit) : nullptr;
+      return by_age[age].largest_kib > 0 ? std::to_string(by_age[age].*field * unit) : "null";
     });
   };
-  column("Times", [&](size_t age) { return (span.step_at(now) - age) * span.step.count(); });
+  const uint64_t last = span.step_at(now);
+  column("Times", [&](size_t age) { return std::to_string((last - age) * span.step.count()); });
   of_tasks("NanoCPUs", &Use::cpu, Use::kNanoCpusPerUnit);
   of_tasks("MemoryBytes", &Use::memory_kib, 1024);
   of_tasks("LargestBytes", &Use::largest_kib, 1024);
-  column("Requests", [&](size_t age) { return by_age[age].requests; });
-  column("Failures", [&](size_t age) { return by_age[age].failures; });
-  return json;
+  column("Requests", [&](size_t age) { return std::to_string(by_age[age].requests); });
+  column("Failures", [&](size_t age) { return std::to_string(by_age[age].failures); });
+  return text;
+}
+
+// Adds a node's "Points" to `by_age`. Stops at anything that is no number.
+void add_points(std::string_view text, std::vector<Use>& by_age) {
+  const auto next = [&text]() -> uint64_t {
+    const std::optional<uint64_t> number = model::take_number<uint64_t>(text);
+    text.remove_prefix(number ? std::min<size_t>(1, text.size()) : text.size());
+    return number.value_or(0);
+  };
+  while (!text.empty()) {
+    const uint64_t age = next();
+    const Use use{next(), next(), next(), next(), next()};
+    if (age < by_age.size()) by_age[age].add(use);
+  }
 }
 
 }  // namespace
@@ -136,12 +151,15 @@ api::Answer own_charts(api::Context& context, const api::Request& request, api::
   if (!service && !request.query_value("service").empty())
     co_return fail(ErrorKind::invalid, "name the service by its id");
   const model::WallTime now = context.options.now();
-  Points points;
+  std::string points;
   const auto read = [&](Database& database) -> Status {
     SKEP_TRY_ASSIGN(const auto found,
                     database.points(service ? series_of(*service) : kWholeNode, span, now));
-    for (const auto& [age, use] : found)
-      points.push_back({age, use.cpu, use.memory_kib, use.largest_kib, use.requests, use.failures});
+    for (const auto& [age, use] : found) {
+      for (const uint64_t one :
+           {age, use.cpu, use.memory_kib, use.largest_kib, use.requests, use.failures})
+        points.append(std::to_string(one)).append(" ");
+    }
     return {};
   };
   SKEP_CO_TRY(co_await recorder->with_database(read));
@@ -175,10 +193,7 @@ api::Answer sum_charts(api::Context& context, const api::Request& request, api::
   std::vector<std::string> missing;
   const auto add = [&](const nlohmann::json& answer) {
     const auto problem = answer.at("Problem").get<std::string>();
-    for (const auto& [age, cpu, memory, largest, requests, failures] :
-         answer.at("Points").get<Points>()) {
-      if (age < sums.size()) sums[age].add({cpu, memory, largest, requests, failures});
-    }
+    add_points(answer.at("Points").get_ref<const std::string&>(), sums);
     if (!problem.empty()) missing.push_back(problem.substr(0, 500));
   };
   api::StatsPoll poll{context, request,
@@ -187,10 +202,9 @@ api::Answer sum_charts(api::Context& context, const api::Request& request, api::
   for (const std::string& reason : co_await poll.ask_all(subject.nodes)) missing.push_back(reason);
   const Result<nlohmann::json> events = co_await events_about(context, subject, since);
   if (!events) missing.push_back("the events can't be read: " + events.error().message);
-  nlohmann::json json = columns_of(sums, span, now);
-  json["Events"] = events.value_or(nlohmann::json::array());
-  json["Missing"] = missing;
-  co_return api::Response::json(api::json_text(json));
+  co_return api::Response::json("{" + columns_of(sums, span, now) + R"("Events":)" +
+                                api::json_text(events.value_or(nlohmann::json::array())) +
+                                R"(,"Missing":)" + api::json_text(nlohmann::json(missing)) + "}");
 }
 
 }  // namespace skep::history

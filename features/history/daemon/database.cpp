@@ -28,6 +28,7 @@ constexpr char kSchema[] = R"(
   CREATE TABLE events(key INTEGER NOT NULL UNIQUE, time INTEGER NOT NULL, last INTEGER NOT NULL,
     count INTEGER NOT NULL, type TEXT NOT NULL, name TEXT NOT NULL, owner TEXT NOT NULL, body BLOB NOT NULL);
   CREATE INDEX events_by_last ON events(last);
+  CREATE INDEX events_by_name ON events(name);
   CREATE TABLE fine(step INTEGER, series INTEGER, cpu INTEGER, memory INTEGER, largest INTEGER,
     requests INTEGER, failures INTEGER, PRIMARY KEY(step, series)) WITHOUT ROWID;
   CREATE TABLE coarse(step INTEGER, series INTEGER, cpu INTEGER, memory INTEGER, largest INTEGER,
@@ -45,8 +46,11 @@ uint64_t stored_time(model::WallTime time) {
   return static_cast<uint64_t>(time.unix_ns);
 }
 
-bool is_wanted(const std::vector<std::string>& wanted, std::string_view value) {
-  return wanted.empty() || std::ranges::find(wanted, value) != wanted.end();
+// A condition with a parameter for each of `values`; none if there are none.
+std::string among(const char* column, const std::vector<std::string>& values) {
+  if (values.empty()) return "";
+  return fmt::format(" AND {} IN ({})", column,
+                     model::join(std::vector<std::string>(values.size(), "?"), ","));
 }
 
 }  // namespace
@@ -217,30 +221,37 @@ Result<model::WallTime> Database::last_sign_of_life() {
 
 Result<api::Events> Database::events(api::EventSpan span, const std::vector<std::string>& types,
                                      const std::vector<std::string>& names) {
-  api::Events found;
+  std::map<std::pair<model::WallTime, uint64_t>, std::shared_ptr<const api::Event>> found;
+  const std::string query =
+      "SELECT rowid, owner, count, last, body FROM events WHERE last >= ?1 AND (?2 = 0 OR time <= "
+      "?2)" +
+      among("type", types) + among("name", names);
   SKEP_TRY(with_file([&]() -> Status {
     found.clear();
-    SKEP_TRY_ASSIGN(storage::Statement row, file_->prepare(R"(
-        SELECT type, name, owner, count, last, body FROM events
-        WHERE last >= ?1 AND (?2 = 0 OR time <= ?2) ORDER BY rowid)"));
-    row.bind(1, stored_time(span.since));
-    row.bind(2, stored_time(span.until));
+    SKEP_TRY_ASSIGN(storage::Statement row, file_->prepare(query));
+    int position = 0;
+    for (const model::WallTime time : {span.since, span.until})
+      row.bind(++position, stored_time(time));
+    for (const auto* values : {&types, &names}) {
+      for (const std::string& value : *values) row.bind(++position, Text{value});
+    }
     while (true) {
       SKEP_TRY_ASSIGN(const bool has_row, row.next());
       if (!has_row) return {};
-      if (!is_wanted(types, row.bytes(0)) || !is_wanted(names, row.bytes(1))) continue;
-      Result<api::Event> event = api::parse_event(row.bytes(5));
+      Result<api::Event> event = api::parse_event(row.bytes(4));
       if (!event) return fail(ErrorKind::internal, event.error().message);
-      event->owner = row.bytes(2);
-      if (row.number(3) > 1) {
-        event->attributes["count"] = std::to_string(row.number(3));
-        event->attributes["last"] = model::time_text({static_cast<int64_t>(row.number(4))});
+      event->owner = row.bytes(1);
+      if (row.number(2) > 1) {
+        event->attributes["count"] = std::to_string(row.number(2));
+        event->attributes["last"] = model::time_text({static_cast<int64_t>(row.number(3))});
       }
-      found.push_back(std::make_shared<const api::Event>(std::move(*event)));
+      const std::pair place(event->time, row.number(0));
+      found[place] = std::make_shared<const api::Event>(std::move(*event));
     }
   }));
-  std::ranges::stable_sort(found, {}, &api::Event::time);
-  return found;
+  api::Events in_order;
+  for (auto& [place, event] : found) in_order.push_back(std::move(event));
+  return in_order;
 }
 
 Result<std::map<uint64_t, Use>> Database::points(uint64_t series, const Span& span,

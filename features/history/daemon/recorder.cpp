@@ -3,6 +3,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "features/history/daemon/recorder.hpp"
 
+#include <pthread.h>
+
 #include <algorithm>
 #include <set>
 
@@ -17,9 +19,8 @@ namespace {
 
 constexpr std::chrono::seconds kEventsWait{1};
 constexpr std::chrono::minutes kWritePeriod{1};
-// These bound the memory while the disk hangs.
-constexpr size_t kWaitingEventsMax = 20'000;
-constexpr size_t kWaitingSamplesMax = 60;
+constexpr size_t kWaitingEventsMax = 20'000;       // bounds the memory while the disk hangs
+constexpr std::chrono::seconds kTimerEarlyMax{1};  // by the wall clock, which may be slewed
 
 // Those of containers are many, and have their labels.
 bool is_archived(const api::Event& event) {
@@ -27,6 +28,12 @@ bool is_archived(const api::Event& event) {
 }
 
 Status nothing_more(Database&) {
+  return {};
+}
+
+// So that `top -H` and the benchmark show what the history costs.
+Status name_thread(Database&) {
+  pthread_setname_np(pthread_self(), "skepd-history");
   return {};
 }
 
@@ -50,7 +57,7 @@ Recorder::Recorder(api::Context& context)
       started_at_(context.options.now()),
       has_events_(context.loop.get_executor()),
       database_(context.options.data_dir + "/history.db", {}) {
-  // The last manager's stop is known only to itself. This must precede all writes.
+  // If all managers have stopped at once, no other has seen it. This must precede all writes.
   if (!context.control.membership().is_manager) return;
   const Result<model::WallTime> seen = database_.last_sign_of_life();
   if (!seen) base::log_warning("history", "can't be read: " + seen.error().message);
@@ -128,24 +135,23 @@ asio::awaitable<api::Events> Recorder::past(api::EventSpan span, std::vector<std
 
 asio::awaitable<Status> Recorder::take_sample() {
   const api::ContainerRows containers = context_.containers.list();
-  std::vector<Sampler::Reading> readings;
+  const uint64_t step = kHour.step_at(context_.options.now() + kTimerEarlyMax);
+  Sample sample;
   const auto read = [&] {
+    std::vector<Sampler::Reading> readings;
     for (const api::ContainerRow& container : containers) {
       const auto service = model::ServiceId::parse(api::task_label(*container, "service.id"));
       if (!service) continue;
       if (const auto usage = api::read_container_usage(*container, api::UsageDetail::load))
         readings.push_back({container->id, *service, usage->cpu_ns, usage->active_memory_bytes()});
     }
+    sample = sampler_.sample(readings, base::mono_now());
     return Status();
   };
-  // A timer may fire a little before the wall clock's step.
-  const uint64_t step = kHour.step_at(context_.options.now() + std::chrono::seconds(1));
-  if (!containers.empty()) SKEP_CO_TRY(co_await context_.shared.kernel_reads.run(read));
-  Sample sample = sampler_.sample(readings, base::mono_now());
+  SKEP_CO_TRY(co_await thread_->run(read));
   for (const auto& [service, count] : std::exchange(context_.shared.records.requests, {}))
     sample[series_of(service)].add({.requests = count.requests, .failures = count.failures});
-  if (!sample.empty() && waiting_.samples.size() < kWaitingSamplesMax)
-    waiting_.samples[step] = std::move(sample);
+  if (!sample.empty()) waiting_.samples[step] = std::move(sample);
   co_return Status();
 }
 
@@ -153,14 +159,14 @@ asio::awaitable<void> Recorder::keep_sampling() {
   while (true) {
     const Status taken = co_await take_sample();
     if (!taken) base::log_warning("history", "reading the tasks' usage: " + taken.error().message);
-    const model::Nanoseconds soon(context_.options.now().unix_ns + 1'000'000'000);
-    co_await async::sleep_for(kStep - soon % kStep + std::chrono::seconds(1));
+    const model::Nanoseconds soon((context_.options.now() + kTimerEarlyMax).unix_ns);
+    co_await async::sleep_for(kStep - soon % kStep + kTimerEarlyMax);
   }
 }
 
 asio::awaitable<void> Recorder::keep_writing() {
   while (true) {
-    const Status done = co_await with_database(nothing_more);
+    const Status done = co_await with_database(name_thread);
     if (!done) base::log_warning("history", done.error().message);
     if (waiting_.events.empty()) co_await has_events_.changed_within(kWritePeriod - kEventsWait);
     co_await async::sleep_for(kEventsWait);

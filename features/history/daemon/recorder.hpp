@@ -1,4 +1,4 @@
-// Collects a node's events and samples on the loop, and writes them on a thread of its own.
+// Collects a node's events on the loop. A thread of its own samples the tasks, and uses the file.
 //
 // Events are written within a second, and samples each minute. A read writes first, so it misses
 // nothing. What can't be written is dropped, with one warning: nothing waits for the history.
@@ -47,9 +47,9 @@ class Recorder final : public api::EventArchive {
   const model::WallTime started_at_;
   const base::MonoTime started_by_mono_ = base::mono_time();
   Batch waiting_;
-  Sampler sampler_;
   std::string problem_;
   async::Signal has_events_;
+  Sampler sampler_;  // this and the database belong to the thread
   Database database_;
   std::optional<async::BlockingWork> thread_{std::in_place};
 };

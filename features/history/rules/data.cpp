@@ -38,10 +38,11 @@ std::string loss_text(const Story& story, const model::Standby& before,
   const bool is_silent = node && node->status.down_since;
   const model::WallTime until = std::max(is_silent ? node->status.down_since : story.applied.time,
                                          fence ? fence->heard_at : model::WallTime());
-  std::string text = "without up to " + span_text(until - copy.taken_at) + " of writes";
-  if (!is_silent) return text;
-  return text + (fence ? ", and " + span_text(fence->lease) + " more if " : ", and more if ") +
-         before.hostname + " was only cut off";
+  const model::Nanoseconds lost = until - copy.taken_at;
+  std::string text = "Up to " + span_text(lost) + " of writes are missing";
+  const std::string if_cut_off = fence ? span_text(lost + fence->lease) : "more";
+  if (!is_silent || if_cut_off == span_text(lost)) return text;
+  return text + ", or " + if_cut_off + " if " + before.hostname + " was only cut off";
 }
 
 }  // namespace
@@ -63,7 +64,7 @@ void tell(Story& story, const store::Replaced<model::Standby>& change) {
                              before->hostname, after->hostname);
   } else {
     entry.level = Entry::Level::warning;
-    entry.text = fmt::format("{} went on from its copy on {}, {}", after->set, after->hostname,
+    entry.text = fmt::format("{} went on from its copy on {}. {}", after->set, after->hostname,
                              loss_text(story, *before, *winner));
   }
   story.add(std::move(entry));

@@ -32,11 +32,12 @@ Entry about_service(std::string kind, const std::string& name, const model::Serv
 
 std::string start_text(const Story& story, const model::StackRevision& revision) {
   const std::string by = revision.user.empty() ? "" : " by " + revision.user;
-  if (revision.rollback_to != 0) {
-    return fmt::format("{} was rolled back to revision {}{}, as revision {}", revision.stack,
-                       revision.rollback_to, by, revision.number);
-  }
   const auto base = store::revision_of(story.view, revision.stack, revision.number - 1);
+  if (revision.rollback_to != 0) {
+    const bool is_automatic = base && base->deploy.outcome == Outcome::rolled_back;
+    return fmt::format("{} was rolled back to revision {}{}, as revision {}", revision.stack,
+                       revision.rollback_to, is_automatic ? " automatically" : by, revision.number);
+  }
   std::set<std::string> changes;
   for (const std::string& name : revision.changed) {
     const model::ServiceSpec* now = revision.spec_of(name);
@@ -50,11 +51,15 @@ std::string start_text(const Story& story, const model::StackRevision& revision)
                      revision.message.empty() ? "" : ": " + revision.message, listed(changes));
 }
 
-bool is_deploying(const Story& story, const model::ServiceSpec& spec) {
+// Whether the entries of a deploy say the same as this one about the service. Its update may end after the deploy.
+bool is_told_by_deploy(const Story& story, const model::ServiceSpec& spec, const Entry& entry) {
   const std::string stack = model::stack_name(spec.labels);
   const auto newest = stack.empty() ? nullptr : store::newest_revision(story.view, stack);
-  return newest && (newest->deploy.outcome == Outcome::running ||
-                    newest->meta.version == story.applied.version);
+  if (!newest) return false;
+  const model::ServiceSpec* deployed = newest->spec_of(spec.name);
+  return newest->deploy.outcome == Outcome::running ||
+         newest->meta.version == story.applied.version ||
+         (entry.level == Entry::Level::ok && deployed && deployed->task == spec.task);
 }
 
 // --- services
@@ -161,7 +166,7 @@ void tell(Story& story, const store::Replaced<model::Service>& change) {
   } else if (!describe_change(story, *before, *after, *spec, entry)) {
     return;
   }
-  if (!spec || !is_deploying(story, *spec)) story.add(std::move(entry));
+  if (!spec || !is_told_by_deploy(story, *spec, entry)) story.add(std::move(entry));
 }
 
 void tell(Story& story, const store::Replaced<model::Task>& change) {

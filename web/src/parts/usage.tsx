@@ -1,124 +1,102 @@
-// Charts of the last hour's CPU and memory, from the history that nodes keep. A gap in the data is a gap in the line.
+// Charts of CPU, memory and requests for an hour, a day or two weeks, with what has happened in that time.
 // SPDX-License-Identifier: Apache-2.0
-import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import uPlot from "uplot";
-import "uplot/dist/uPlot.min.css";
+import { useMemo, useState } from "preact/hooks";
+import { cluster } from "../api/cluster";
 import { useGet } from "../api/hooks";
-import { bytes, clock, percent } from "../format";
-import { Failure, Loaded } from "./basics";
+import { bytes, percent } from "../format";
+import { Failure, href, Loaded } from "./basics";
+import { Chart, type Kind, type Values } from "./chart";
+import { Digest, entriesOf, type Event } from "./timeline";
 
-const HEIGHT = 140;
-const STEPS_SHOWN_MIN = 30; // a young service's chart begins with five minutes, and grows to the hour
+const SPANS = { hour: "An hour", day: "A day", weeks: "Two weeks" };
+const STEPS_SHOWN_MIN = 30; // a young service's chart begins short, and grows to its span
 
-// A canvas can't use the styles' variables. These colours suit both themes.
-const AXIS = {
-  stroke: "#857d6e",
-  font: "11px Inter, system-ui",
-  ticks: { show: false },
-  grid: { stroke: "#857d6e26", width: 1 },
-};
-const CPU = { title: "CPU, of one core", colour: "#d9951a", format: percent, topMin: 1e7, ticks: undefined };
-const MEMORY = {
+const CPU: Kind = { title: "CPU, of one core", colour: "#d9951a", format: percent, topMin: 1e7 };
+const MEMORY: Kind = {
   title: "Memory",
   colour: "#3f9f8a",
   format: bytes,
   topMin: 2 ** 20,
   ticks: Array.from({ length: 50 }, (_, power) => 2 ** power),
 };
+const MEMORY_OF_MANY: Kind = { ...MEMORY, second: { name: "largest task", colour: "#8a7fd0" } };
+const requestsIn = (seconds: number): Kind => ({
+  title: `Requests in ${seconds < 60 ? `${seconds} s` : `${seconds / 60} min`}`,
+  colour: "#5b94d6",
+  format: (value) => value.toLocaleString("en"),
+  topMin: 4,
+  second: { name: "failed", colour: "#d9533f" },
+});
 
-type Values = (number | null)[];
-type History = { Times: number[]; NanoCPUs: Values; MemoryBytes: Values; Missing?: string[] };
+type Column = "NanoCPUs" | "MemoryBytes" | "LargestBytes" | "Requests" | "Failures";
+type History = Record<Column, Values> & { Times: number[]; Events: Event[]; Missing: string[] };
 
-/** The indexes of samples without a neighbour. They get a dot, since they make no line. */
-const loneSamples = ({ data: [, values = []] }: uPlot) =>
-  [...values.keys()].filter((at) => values[at] != null && values[at - 1] == null && values[at + 1] == null);
+/** Cuts off the time before the first figure. */
+function shownPart(history: History) {
+  const { Times, MemoryBytes, Requests } = history;
+  const first = Times.findIndex((_, at) => MemoryBytes[at] !== null || Requests[at]);
+  if (first < 0) return undefined;
+  const from = Math.min(first, Times.length - STEPS_SHOWN_MIN);
+  return { times: Times.slice(from), lines: (...names: Column[]) => names.map((name) => history[name].slice(from)) };
+}
 
-function Chart({ kind, times, values }: { kind: typeof CPU | typeof MEMORY; times: number[]; values: Values }) {
-  const box = useRef<HTMLDivElement>(null);
-  const plot = useRef<uPlot>();
-  const [pointed, setPointed] = useState<number | null>();
-  useLayoutEffect(() => {
-    const size = () => ({ width: box.current!.clientWidth, height: HEIGHT });
-    const options: uPlot.Options = {
-      ...size(),
-      padding: [12, 14, 0, 0],
-      legend: { show: false },
-      cursor: { y: false, drag: { x: false } },
-      scales: { y: { range: (_, _min, max) => [0, Math.max(max * 1.15, kind.topMin)] } },
-      series: [
-        {},
-        {
-          stroke: kind.colour,
-          fill: `${kind.colour}22`,
-          width: 2,
-          points: { show: false, filter: loneSamples, fill: kind.colour },
-        },
-      ],
-      axes: [
-        {
-          ...AXIS,
-          size: 30,
-          gap: 11,
-          space: 70,
-          incrs: [60, 120, 300, 600, 1200, 1800],
-          grid: { show: false },
-          values: "{HH}:{mm}",
-        },
-        { ...AXIS, size: 58, incrs: kind.ticks, values: (_, ticks) => ticks.map(kind.format) },
-      ],
-      hooks: { setCursor: [({ cursor }) => setPointed(cursor.idx)] },
-    };
-    const made = (plot.current = new uPlot(options, [[], []], box.current!));
-    const observer = new ResizeObserver(() => made.setSize(size()));
-    observer.observe(box.current!);
-    return () => {
-      observer.disconnect();
-      made.destroy();
-    };
-  }, []);
-  const first = Math.max(
-    0,
-    Math.min(
-      values.findIndex((value) => value !== null),
-      values.length - STEPS_SHOWN_MIN,
-    ),
-  );
-  useLayoutEffect(() => plot.current!.setData([times.slice(first), values.slice(first)]), [values]);
-  // The newest step may not be measured yet.
-  const value = pointed == null ? (values.at(-1) ?? values.at(-2)) : values[first + pointed];
+function Charts({ history, service }: { history: History; service?: string }) {
+  const shown = useMemo(() => shownPart(history), [history]);
+  const marks = useMemo(() => entriesOf(history.Events), [history]);
+  const step = history.Times[1]! - history.Times[0]!;
+  const linkAt = (at: number) => href("services", service!, "logs", String((shown!.times[at]! + step / 2) * 1000));
+  const chart = (kind: Kind, ...names: Column[]) =>
+    shown && (
+      <Chart
+        key={names.join()}
+        kind={kind}
+        times={shown.times}
+        lines={shown.lines(...names)}
+        marks={marks}
+        linkAt={service ? linkAt : undefined}
+      />
+    );
   return (
-    <figure class="card">
-      <figcaption>
-        <span class="muted">
-          {kind.title}
-          {pointed != null && `, at ${clock(times[first + pointed]! * 1000)}`}
-        </span>
-        <strong>{value == null ? "no data" : kind.format(value)}</strong>
-      </figcaption>
-      <div ref={box} />
-    </figure>
+    <>
+      {shown ? (
+        <div class="charts">
+          {chart(CPU, "NanoCPUs")}
+          {history.MemoryBytes.some((all, at) => all! > history.LargestBytes[at]!)
+            ? chart(MEMORY_OF_MANY, "MemoryBytes", "LargestBytes")
+            : chart(MEMORY, "MemoryBytes")}
+          {history.Requests.some(Boolean) && chart(requestsIn(step), "Requests", "Failures")}
+        </div>
+      ) : (
+        history.Missing.length === 0 && (
+          <p class="muted">Charts of CPU and memory appear when a task has run for a little while.</p>
+        )
+      )}
+      {history.Missing.length > 0 && <Failure error={`the charts lack what these nodes may have: ${history.Missing.join("; ")}`} />}
+      {marks.length > 0 && <Digest entries={marks} />}
+    </>
   );
 }
 
-/** Charts of CPU and memory, summed over the tasks of a service or a node. */
+function Span({ query, service }: { query: string; service?: string }) {
+  const answer = useGet<History>(`/skep/v1/stats/history?${query}`, { poll: true });
+  return <Loaded answer={answer}>{(history) => <Charts history={history} service={service} />}</Loaded>;
+}
+
+/** The figures of all tasks of a service or a node. A click on a service's chart leads to its log at that time. */
 export function Usage({ of, id }: { of: "service" | "node"; id: string }) {
+  const [span, setSpan] = useState("hour");
+  const service = cluster.services.get(id)?.Name;
   return (
-    <section>
-      <Loaded answer={useGet<History>(`/skep/v1/stats/history?${of}=${id}`, { poll: true })}>
-        {({ Times, NanoCPUs, MemoryBytes, Missing = [] }) => (
-          <>
-            {MemoryBytes.some((value) => value !== null) ? (
-              <div class="charts">
-                <Chart kind={CPU} times={Times} values={NanoCPUs} />
-                <Chart kind={MEMORY} times={Times} values={MemoryBytes} />
-              </div>
-            ) : (
-              <p class="muted">Charts of CPU and memory appear when a task has run for a little while.</p>
-            )}
-            {Missing.length > 0 && <Failure error={`the charts are incomplete: ${Missing.join("; ")}`} />}
-          </>
-        )}
-      </Loaded>
+    <section class="usage">
+      <div class="controls spans">
+        {Object.entries(SPANS).map(([name, title]) => (
+          <button class="quiet" aria-pressed={name === span} onClick={() => setSpan(name)}>
+            {title}
+          </button>
+        ))}
+        {service && <span class="muted">Upright lines are the events below. A click leads to the log.</span>}
+      </div>
+      <Span key={span} query={`${of}=${id}&span=${span}`} service={service} />
     </section>
   );
 }

@@ -1,13 +1,14 @@
-// The first view: whether all is well, what is wrong and why, what is rolling, and where the tasks run.
+// The first view: whether all is well, what is wrong and why, what has happened, what is rolling, and where the tasks run.
 // SPDX-License-Identifier: Apache-2.0
 import { cluster, knowsTasks } from "../api/cluster";
-import { count, printable } from "../format";
-import { Badge, Heading, Section, TooManyTasks } from "../parts/basics";
+import { count } from "../format";
+import { Badge, Heading, Prose, Section, TooManyTasks } from "../parts/basics";
 import { PlacementGroups } from "../parts/groups";
 import { Hive } from "../parts/hive";
 import { HttpsNames } from "../parts/https";
 import { Problems } from "../parts/problems";
 import { Rollouts } from "../parts/rollout";
+import { News } from "../parts/timeline";
 import { ServiceTable } from "./services";
 
 /** The number of the cluster's problems, including those that the manager doesn't list. */
@@ -31,6 +32,7 @@ export function Overview() {
         about={`${count(cluster.nodes.size, "node")}, ${count(services.length, "service")}, ${count(running, "running task")}`}
       />
       <Problems problems={cluster.status.Problems} />
+      <News />
       <section aria-label="Nodes">{knowsTasks() ? <Hive /> : <TooManyTasks command="skep node ps NODE" />}</section>
       <Rollouts services={services} />
       <div class="columns">
@@ -46,7 +48,9 @@ export function Overview() {
                 </dt>
                 <dd>
                   {Summary.split("\n").map((line) => (
-                    <div key={line}>{printable(line)}</div>
+                    <div key={line}>
+                      <Prose text={line} />
+                    </div>
                   ))}
                 </dd>
               </>
