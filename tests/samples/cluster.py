@@ -200,6 +200,7 @@ def make(name, is_early):
              "Worker": answers(node3, OF_WORKER), "History": node1.get("/skep/v1/stacks/shop/history"), "Running": running,
              "Places": places, "Saved": [one for one in places if one != "removed.1" and (one != "bound.1" or not is_early)],
              "Addresses": [] if is_early else [one["Address"] for one in node1.get("/skep/v1/addresses")],
+             **({} if is_early else {"Timeline": samples.timeline(node1), "Figures": samples.figures(node1)}),
              "Time": round(time.time() + days * DAY_S)}
     samples.FACTS.write_text(json.dumps(facts, indent=1) + "\n")
     pack(samples.SAMPLES / f"{name}.tar.xz")

@@ -80,6 +80,7 @@ def formats():
         "join-token": in_file("core/identity/token.cpp", r'kVersion = "SWMTKN-(\d+)', r"k\w+Length = \d+"),
         "agent-db": (agent[0], agent[1] + found("daemon/agent/standalone/standalone_spec.hpp", ENUMS)
                      + found("core/data/marks.hpp", ENUMS)),
+        "history": in_file("features/history/daemon/database.cpp", r"kFormat = (\d+)", r'kSchema\[\] = R"\(.*?\)"', function("key_of")),
         "backup": (found("features/backup/rules/manifest.hpp", r"kManifestVersion = (\d+)")[0], manifest()),
         "local-volume": in_file("plugins/volume-local/folders.cpp", r"kRecordVersion = (\d+)", function("write_record")),
         **{driver: handle(driver) for driver in drivers},

@@ -87,6 +87,11 @@ def test_the_managers_have_their_objects(opened):
     node1.wait_for_task("homeless", "no suitable node")
 
 
+def test_the_history_has_its_timeline_and_its_figures(opened):
+    assert set(opened.facts.get("Timeline", [])) <= set(samples.timeline(node1))
+    eventually(lambda: set(opened.facts.get("Figures", [])) <= set(samples.figures(node1)))
+
+
 def test_the_worker_has_its_own_objects(opened):
     for path, answer in opened.facts["Worker"].items():
         check(node3.get(path), answer, path)

@@ -5,6 +5,7 @@ made it have answered. Stored data names paths, so a sample is made and opened a
 
 SPDX-License-Identifier: Apache-2.0
 """
+import json
 import pathlib
 import time
 
@@ -43,3 +44,15 @@ def whereabouts(manager, replica):
     assert len(tasks) == 1
     node = manager.get(f"/nodes/{tasks[0]['NodeID']}")["Description"]["Hostname"]
     return [node, manager.exec(tasks[0]["Status"]["ContainerStatus"]["ContainerID"], "cat /data/file")]
+
+
+def timeline(manager):
+    """The sentences of its timeline."""
+    answer = manager.api.text("/skep/v1/timeline/node")
+    return [json.loads(line)["Actor"]["Attributes"]["text"] for line in answer.splitlines()]
+
+
+def figures(manager):
+    """The times at which the charts of two weeks have the memory of shop_db."""
+    history = manager.get("/skep/v1/stats/history?service=shop_db&span=weeks")
+    return [at for at, used in zip(history["Times"], history["LargestBytes"]) if used]
