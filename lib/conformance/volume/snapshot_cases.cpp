@@ -3,13 +3,17 @@
 // A second instance of the driver, with folders of its own, stands for that node.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
+#include <fmt/format.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <array>
 #include <chrono>
+#include <filesystem>
 #include <set>
 
 #include "lib/conformance/volume/volume_kind.hpp"
+#include "lib/schema/json_schema.hpp"
 #include "sdk/os/descriptor.hpp"
 
 namespace skep::conformance {
@@ -29,6 +33,56 @@ constexpr Rule kRevertRule{
 
 constexpr std::chrono::seconds kTransferMax{30};
 
+// A file and a link, for what a careless copy loses.
+constexpr char kPrivateFile[] = "/kit-private", kLink[] = "/kit-link", kLinkTarget[] = "kit-absent";
+constexpr mode_t kPrivateMode = 0600;
+constexpr time_t kPrivateTime = 1'000'000'000;
+
+// Only root can give a file away.
+std::pair<uid_t, gid_t> private_owner() {
+  return geteuid() == 0 ? std::pair<uid_t, gid_t>(70, 70) : std::pair(geteuid(), getegid());
+}
+
+Status write_metadata(Run& run, const std::string& folder) {
+  const auto [user, group] = private_owner();
+  const std::array<timespec, 2> times{{{kPrivateTime, 0}, {kPrivateTime, 0}}};
+  const Descriptor file(
+      open((folder + kPrivateFile).c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, kPrivateMode));
+  const bool is_written = file.get() >= 0 && fchown(file.get(), user, group) == 0 &&
+                          futimens(file.get(), times.data()) == 0 &&
+                          (symlink(kLinkTarget, (folder + kLink).c_str()) == 0 || errno == EEXIST);
+  const std::string why = std::generic_category().message(errno);
+  return run.that(is_written, "the volume takes a link, and a file with an owner and a time", why);
+}
+
+Status check_metadata(Run& run, const std::string& folder) {
+  const auto describe = [](uid_t user, gid_t group, mode_t mode, time_t time) {
+    return fmt::format("the owner {}:{}, the mode {:o} and the modification time {}", user, group,
+                       mode, time);
+  };
+  const auto [user, group] = private_owner();
+  const std::string file = folder + kPrivateFile, link = folder + kLink,
+                    written = describe(user, group, kPrivateMode, kPrivateTime);
+  struct stat facts {};
+  const std::string found =
+      lstat(file.c_str(), &facts) == 0
+          ? describe(facts.st_uid, facts.st_gid, facts.st_mode & ALLPERMS, facts.st_mtime)
+          : "there is no such file";
+  SKEP_TRY(run.that(found == written, file + " keeps " + written, found));
+  std::error_code error;
+  const std::string target = std::filesystem::read_symlink(link, error).string();
+  return run.that(target == kLinkTarget, link + " stays a symbolic link to " + kLinkTarget,
+                  error ? "there is no such link" : "it leads to " + target);
+}
+
+// skepd checks the options of a new volume before the driver sees them.
+Status check_admits_from(Run& run, const Driver& driver, const json& options) {
+  if (driver.options_schema().empty()) return {};
+  SKEP_TRY_ASSIGN(const auto compiled, schema::JsonSchema::compile_text(driver.options_schema()));
+  return run.ok(compiled.check_settings(options),
+                "the options_schema of a driver with \"sends\" admits the option \"from\"");
+}
+
 // A volume on one of the two nodes.
 struct Side {
   Run& run;
@@ -42,6 +96,7 @@ struct Side {
       SKEP_TRY(run.skip(std::string("the driver lacks the capability ") + capability));
     json request = volume_create(run, "kit-" + run.unique() + "-" + suffix);
     if (!options.empty()) request["options"].update(options);
+    if (options.contains("from")) SKEP_TRY(check_admits_from(run, *driver, request["options"]));
     const Outcome made = driver->call(volume("create"), request);
     SKEP_TRY(run.ok(made));
     return Side{run, VolumeUse(run, *driver, request, made.field("handle"))};
@@ -56,11 +111,16 @@ struct Side {
   }
   // Writes the snapshot's name into the volume, and takes the snapshot while the volume is held.
   Status take(const std::string& snapshot) {
-    return mounted([&](const std::string& path) {
-      return use.write(path, snapshot).and_then([&] {
-        return run.ok(use.call("snapshot", {{"snapshot", snapshot}}));
-      });
+    return mounted([&](const std::string& path) -> Status {
+      SKEP_TRY(use.write(path, snapshot));
+      SKEP_TRY(write_metadata(run, path));
+      return run.ok(use.call("snapshot", {{"snapshot", snapshot}}));
     });
+  }
+  // Checks that the folder has what take() has written for this snapshot.
+  Status check_files(const std::string& path, const std::string& snapshot) {
+    SKEP_TRY(use.check_data(path, snapshot));
+    return check_metadata(run, path);
   }
   // Checks that the volume has exactly these snapshots, each as take() has made it.
   Status has(const std::set<std::string>& snapshots) {
@@ -68,7 +128,7 @@ struct Side {
     std::set<std::string> listed;
     for (const json& one : got.field("snapshots")) {
       listed.insert(one.value("snapshot", ""));
-      SKEP_TRY(use.check_data(one.value("path", ""), one.value("snapshot", "")));
+      SKEP_TRY(check_files(one.value("path", ""), one.value("snapshot", "")));
     }
     return run.that(listed == snapshots, "the snapshots " + json(snapshots).dump(), got);
   }
@@ -113,7 +173,7 @@ struct Side {
   }
   Status revert(const std::string& snapshot) {
     SKEP_TRY(run.ok(use.call("revert", {{"snapshot", snapshot}})));
-    return mounted([&](const std::string& path) { return use.check_data(path, snapshot); });
+    return mounted([&](const std::string& path) { return check_files(path, snapshot); });
   }
 };
 
@@ -190,7 +250,7 @@ Status reverts_and_clones(Run& run) {
   SKEP_TRY_ASSIGN(Side clone, Side::create(run, "sends", "driver",
                                            {{"from", side.use.name() + "@s2"}}, "clone"));
   SKEP_TRY(run.ok(side.use.remove()));
-  return clone.mounted([&](const std::string& path) { return clone.use.check_data(path, "s2"); });
+  return clone.mounted([&](const std::string& path) { return clone.check_files(path, "s2"); });
 }
 
 }  // namespace
