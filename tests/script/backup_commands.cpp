@@ -27,6 +27,8 @@
 //   hold VOLUME N                     a restore asks to write there
 //   write NAME                        its containers write, even on a node that is down
 //   jobs [N]                          the leader runs the standbys' jobs, or stalls after N actions
+//   clones fail|work                  whether the nodes can make spares
+//   snapshots VOLUME N                shows how many it has
 //   resume                            the stalled jobs go on
 //   switch NAME N | promote NAME      as `skep standby`, for the replica NAME; also `convert NAME`
 //   save | load                       the standbys, claims and records go back to how they were saved
@@ -172,6 +174,8 @@ class BackupScript {
         {"jobs", [&] { run_jobs(words, 1); }},
         {"resume", [&] { standbys_->resume(), run_jobs(words, 1); }},
         {"convert", [&] { convert(set_named(words.at(1))); }},
+        {"clones", [&] { standbys_->refuses_clones = words.at(1) == "fail"; }},
+        {"snapshots", [&] { say(std::to_string(machines_->extras.at(place()).snapshots.size())); }},
         {"standbys", [&] { show_standbys(); }},
         {"wait", [&] { world().pass(std::chrono::minutes(index(1) + 1)); }},
         {"record", [&] { show_record(); }},

@@ -110,8 +110,13 @@ struct Subject {
                               std::ranges::count(wanted.keeps, found.mark.epoch) == 0;
     const bool is_kept = !is_marked() || is_forgotten || found.mark.epoch < wanted.keep_before;
     if (found.mark.role == Role::live || (is_sealed() && is_kept)) {
-      const std::string present =
-          std::string(kSnapshotPrefix) + "spare-" + std::to_string(order.epoch);
+      const std::string prefix = std::string(kSnapshotPrefix) + "spare-",
+                        present = prefix + std::to_string(order.epoch);
+      // A failed clone leaves its snapshot behind. The volume has those files still, or newer ones.
+      for (const std::string& left : found.snapshots) {
+        if (left.starts_with(prefix))
+          steps.push_back({Step::Kind::remove_snapshot, wanted.name, left});
+      }
       steps.push_back({Step::Kind::take, wanted.name, present});
       steps.push_back({Step::Kind::clone, wanted.name, present, name});
       steps.push_back({Step::Kind::remove_snapshot, wanted.name, present});

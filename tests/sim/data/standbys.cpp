@@ -140,6 +140,8 @@ StandbyFailure Standbys::obey(const Action& action, Fault fault) {
   for (const standby::Step& step : *steps) {
     if (machines_.disks.contains({action.node, step.clone}))
       return failure_at(action.node, "the spare's name is taken");
+    if (step.kind == standby::Step::Kind::clone && refuses_clones)
+      return failure_at(action.node, "its driver refuses the spare");
     if (step.kind == standby::Step::Kind::take && !machines_.check_room(action.node))
       return failure_at(action.node, "its disk is full");
     take_step(action, step);

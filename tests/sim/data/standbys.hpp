@@ -29,6 +29,7 @@ class Standbys {
 
   // Chooses after how many of its steps an order crashes.
   std::function<size_t(size_t steps)> steps_before_crash = [](size_t steps) { return steps / 2; };
+  bool refuses_clones = false;  // as a driver that can't make a volume of a snapshot
   std::function<void(const std::string&)> trace = [](const std::string&) {};
   // Called when a switch or a promotion has taken effect. `before` is the set on its old node.
   std::function<void(const standby::Set& before, const model::StandbyChange& job)> on_hand_over;
