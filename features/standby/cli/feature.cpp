@@ -17,6 +17,7 @@
 #include "core/base/printable.hpp"
 #include "core/base/time_text.hpp"
 #include "core/base/units.hpp"
+#include "core/rules/mounts.hpp"
 
 namespace skep::standby {
 namespace {
@@ -148,7 +149,8 @@ Status promote(const Daemon& daemon, const std::string& argument, bool force) {
   return {};
 }
 
-// The volumes of the set that lack the driver with snapshots.
+// The volumes of the set to convert. Only their node knows whether another driver sends snapshots. So such
+// volumes count only if nothing else explains the set's state, and the node then says what to do.
 Result<Strings> unconverted_volumes(const Daemon& daemon, const Json& set) {
   const std::string node = text_at(set, "/Node");
   // An unwritten folder isn't in the set yet, and would end the standby with its first write.
@@ -161,13 +163,15 @@ Result<Strings> unconverted_volumes(const Daemon& daemon, const Json& set) {
         std::ranges::find_first_of(users, services) != users.end())
       volumes.push_back(text_at(record, "/Name"));
   }
-  Strings unconverted;
+  Strings local, others;
   for (const std::string& volume : volumes) {
     SKEP_TRY_ASSIGN(const Json shown,
                     daemon.on_node(node).get("/volumes/" + cli::url_escape(volume)));
-    if (text_at(shown, "/Driver") != "volume-btrfs") unconverted.push_back(volume);
+    const std::string driver = text_at(shown, "/Driver");
+    if (driver != model::kSnapshotVolumeDriver)
+      (driver == model::kLocalVolumeDriver ? local : others).push_back(volume);
   }
-  return unconverted;
+  return local.empty() && text_at(set, "/State") == "unconverted" ? others : local;
 }
 
 Result<int> convert(const Daemon& daemon, const std::string& argument) {
