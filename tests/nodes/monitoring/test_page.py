@@ -444,7 +444,7 @@ def test_read_sees_every_view_and_each_fits_a_phone(page):
              "services/shop_db/settings": ["rows at /rows"], "stacks/shop": ["5432", "back", "rows", "api_key"],
              "nodes": ["leader"], "nodes/node2/settings": ["active"], "volumes": ["rows", "shop_db.1"],
              "backups": ["Backups are off", "skep backup init", "rows"],
-             "drivers": ["runtime-containerd"], "events": ["uid:0\ncreated secret api_key"]}
+             "drivers": ["runtime-containerd"], "events": ["uid:0 created secret api_key"]}
     for view, texts in views.items():
         page.go(view)
         for text in texts:
