@@ -1,6 +1,6 @@
 // The commands that work only on Linux: the playground, and the tools for authors of drivers.
 //
-// linux_tools.cpp has them. A build of the client alone (decision 0165) takes no_linux_tools.cpp, whose commands only say so.
+// linux_tools.cpp has them. A build of the client alone takes no_linux_tools.cpp, whose commands only say so.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -36,7 +36,7 @@ list(REMOVE_ITEM skep_leader_headers nlohmann/json.hpp)
 set(skep_test_headers ${skep_daemon_headers} catch2/catch.hpp)
 
 # Code of these kinds mostly waits for the network, the disk or containerd. It is optimised for size, which about
-# halves the time to compile it. The core and the host of plugins keep -O2. See docs/internals/decisions/0023.
+# halves the time to compile it. The core and the host of plugins keep -O2.
 foreach(kind json plugin daemon)
   set(skep_${kind}_options -Oz)
 endforeach()

@@ -5,7 +5,7 @@
 // One thread, the loop, does all decision-making and communication. Disk I/O has one thread, and
 // drivers have their own. SIGTERM and SIGINT stop the daemon gracefully: containers keep running and
 // the managers are notified. If systemd is shutting the machine down, or on SIGPWR, the containers
-// are stopped first (docs/internals/decisions/0125-a-shutdown-interrupts-tasks.md).
+// are stopped first (docs/internals/failover.md#leases).
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
 #include <jemalloc/jemalloc.h>
@@ -46,9 +46,8 @@
 #include "sdk/os/process.hpp"
 
 // The allocator is jemalloc: with a million rows on the heap, glibc's took a third of a leader's
-// time (docs/internals/decisions/0077). jemalloc returns freed memory only during later allocations, so
-// without trim_memory_when_quiet() a node that once started fifty tasks would keep that peak for
-// long.
+// time. jemalloc returns freed memory only during later allocations, so without
+// trim_memory_when_quiet() a node that once started fifty tasks would keep that peak for long.
 //
 // One arena is enough, since the other threads mostly wait. Huge pages would bloat a small worker.
 const char* malloc_conf = "narenas:1,tcache_max:1024,thp:never";

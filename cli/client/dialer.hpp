@@ -2,7 +2,8 @@
 //
 // A remote connection is handed out only just after the daemon has answered on it, if need be to a
 // ping. So a manager that is down is skipped before it can have seen the request. The first manager
-// that is in touch with a leader is used for as long as it answers. See docs/internals/decisions/0128.
+// that is in touch with a leader is used for as long as it answers. See
+// docs/internals/builds.md#the-client.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

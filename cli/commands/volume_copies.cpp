@@ -1,4 +1,4 @@
-// `skep volume backup`, `restore` and `move`. See docs/reference/backups.md.
+// `skep volume backup`, `restore` and `move`. See docs/reference/backups.md and docs/reference/volumes.md#moves.
 //
 // The leader carries out a move, and this only watches it. So a move goes on if the command is interrupted.
 // SPDX-License-Identifier: Apache-2.0

@@ -1,7 +1,7 @@
 // Parses files of NAME=VALUE lines, in the dialects that Compose and Docker define.
 //
 // It is stricter than they are only where they would cut a value short or keep what nobody meant:
-// docs/reference/text-files.md lists those forms. Pure; any thread.
+// docs/reference/compose.md#text-files lists those forms. Pure; any thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,4 +1,5 @@
-// Limits the backends per service in one node's balancer, by choosing a subset (decision 0080).
+// Limits the backends per service in one node's balancer, by choosing a subset
+// (docs/internals/networks.md#the-feed).
 //
 // A small service's subset is all its tasks. For a large service, it is the node's own tasks plus
 // the serving tasks with the lowest *rank*, which is a hash of the node and task ids. So each task

@@ -8,7 +8,8 @@
 // every manager runs a binary that supports it (core/requests/feature_level.hpp).
 //
 // A field needs no level if losing it is harmless. An example is NodeDescription::feature_level,
-// which every session reports again. See docs/internals/decisions/0015-feature-levels.md for the reasons.
+// which every session reports again. See docs/internals/consensus.md#feature-levels for the
+// reasons.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -45,7 +45,8 @@ struct EnginePlugin {
   bool operator==(const EnginePlugin&) const = default;
 };
 
-// Whether a node's tunnelled packets reach other nodes, according to its probes (decisions/0064).
+// Whether a node's tunnelled packets reach other nodes, according to its probes
+// (docs/internals/networks.md#probes).
 //
 // A node has two tunnels: an unencrypted one, for overlays and published ports, and an encrypted
 // one. It reports only on itself, so a node that lies can't get another node marked as cut off. The

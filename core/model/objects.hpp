@@ -229,7 +229,7 @@ struct NodeTrust {
 // A standalone container's endpoint in an attachable overlay.
 //
 // The container's node requests it. The leader gives it an address and stores it in the node's row.
-// The managers know nothing else about such a container (docs/internals/decisions/0056).
+// The managers know nothing else about such a container (docs/internals/networks.md#sandboxes).
 struct OverlayEndpoint {
   std::string container;  // id
   NetworkId network;
@@ -397,7 +397,7 @@ struct TaskSpec {
   // If not 0, the task *reloads*: a change of its configs, secrets or networks doesn't replace it.
   // Its node applies the change to the running container, and sends it the signal with this number.
   // All its files are in /run/secrets, and it runs even if it can't join some of its networks. Only
-  // skep's own services have this (docs/internals/decisions/0136).
+  // skep's own services have this (docs/internals/https.md#the-proxy).
   uint32_t reload_signal = 0;
   // The volumes that a user with a scope has added. The managers don't know all volumes of all nodes,
   // so a node refuses to mount one of these if it has it from elsewhere. Set by the API, never shown.

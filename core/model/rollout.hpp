@@ -90,7 +90,7 @@ bool has_canary(const Service& service);
 // (core/orchestrator/versions.hpp).
 bool keeps_old_version(const Service& service);
 // Whether the service has converged on its current spec. Only then may the next update use that
-// spec as its rollback target (docs/internals/decisions/0017).
+// spec as its rollback target (docs/internals/planning.md#updates).
 bool has_reached_spec(const Service& service);
 
 // Docker's name for the state: "updating", "rollback_paused", ...

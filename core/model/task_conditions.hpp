@@ -5,7 +5,7 @@
 // condition's kind and data. Its text is for people only, and may change in any version. Docker's
 // API has room for one text, `Err`, which Conditions::error() prints.
 //
-// The rules: docs/internals/decisions/0149-a-tasks-status-has-typed-conditions.md
+// The rules: docs/internals/architecture.md#conventions
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -7,7 +7,7 @@
 //
 // New work and the backlog from earlier batches have separate budgets. So a small service is
 // created at once while a thousand large ones wait, and the large ones advance however much new
-// work arrives (docs/internals/decisions/0077).
+// work arrives.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

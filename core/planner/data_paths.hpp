@@ -1,4 +1,5 @@
-// Decides whether each node gets the data path address that it asks for (decision 0065).
+// Decides whether each node gets the data path address that it asks for
+// (docs/internals/networks.md#tunnels).
 //
 // Workers aren't trusted, so a worker must not get another node's address. A node *owns* an address
 // if it has connected from there, or if it is a manager and reports it. An owner always wins; among

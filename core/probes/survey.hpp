@@ -1,4 +1,5 @@
-// Tracks which other nodes this node can reach, by probing them through a tunnel (decisions/0064).
+// Tracks which other nodes this node can reach, by probing them through a tunnel
+// (docs/internals/networks.md#probes).
 //
 // Probing goes in *rounds*: the caller probes the nodes that begin_round() returns, and reports who
 // answered. Each round takes the next few nodes in an endless cycle over all (the *sweep*), plus

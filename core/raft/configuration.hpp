@@ -49,7 +49,7 @@ struct Configuration {
   // The id of each voter's disk, which changes if the disk is wiped. Sorted by member, with at most
   // one id each. The log entry that makes a member a voter adds the id, which stays until the
   // member leaves the group. A member's votes and acknowledgements count only if they carry this
-  // id, even after leader changes and restarts (docs/internals/decisions/0009).
+  // id, even after leader changes and restarts (docs/internals/consensus.md#membership).
   std::vector<MemberDisk> disks = {};
   bool operator==(const Configuration&) const = default;
 

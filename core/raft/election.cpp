@@ -14,9 +14,9 @@
 // processors make that longer than the timeout, no election ends. So the timeout backs off: each
 // candidate adds one to a count of recent elections, and a leader that lasts reduces it again. A
 // planned transfer doesn't count. The other members take the count from the term's messages. With
-// one timeout for all, a leader that is cut off still steps down before the others replace it
-// (docs/internals/decisions/0146). A candidate that knows that the others are slow goes to the
-// longest timeout at once, instead of losing several leaders on the way.
+// one timeout for all, a leader that is cut off still steps down before the others replace it. A
+// candidate that knows that the others are slow goes to the longest timeout at once, instead of
+// losing several leaders on the way.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <tuple>

@@ -2,8 +2,8 @@
 //
 // The survivor drops nothing. It can't know which of its entries the others had committed, so all
 // of them count as committed. It appends one more entry, in a term above any it has seen: a
-// configuration containing only itself. Configuration takes effect on append (docs/internals/decisions/0007),
-// so this overrides all earlier ones, including joint ones and those that removed the survivor.
+// configuration containing only itself. Configuration takes effect on append, so this overrides all
+// earlier ones, including joint ones and those that removed the survivor.
 //
 // The generation keeps the old members out: every message carries it, and a mismatch is rejected
 // (Raft::admit). Two survivors that are forced separately must not be mistaken for one group, so a

@@ -9,7 +9,7 @@
 //   - An entry is delivered once it is committed and on the local disk, so a snapshot never covers
 //     entries that this disk lacks.
 //   - A term begins with a no-op. Only entries of the current term commit by counting replicas.
-//   - Configuration takes effect on append (docs/internals/decisions/0007).
+//   - Configuration takes effect on append (docs/internals/consensus.md#membership).
 //   - No message can crash the process; an invalid one is rejected with an error. That includes a
 //     second leader in one term, which only a faulty or hostile peer can claim to be.
 //   - A failed persist is final: the node steps down, reports why, and stops acknowledging. It must

@@ -7,7 +7,7 @@
 // blobs.
 //
 // A build has all of its platforms under one digest. A push replaces them all, unless the user asks
-// to extend the build, so no platform is left over from an earlier version (docs/internals/decisions/0127).
+// to extend the build, so no platform is left over from an earlier version.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

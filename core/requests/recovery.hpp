@@ -3,8 +3,8 @@
 //
 // The survivor becomes a manager regardless of earlier decisions. The other managers become
 // workers, since they are not in the new group. If one returns, it sees this in its row, discards
-// its log and keeps its containers running (docs/internals/decisions/0010). Services, tasks and everything
-// else are unchanged; a dead node's tasks move when its lease expires, as usual.
+// its log and keeps its containers running (docs/internals/consensus.md#recovery). Services, tasks
+// and everything else are unchanged; a dead node's tasks move when its lease expires, as usual.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

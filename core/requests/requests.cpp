@@ -432,7 +432,7 @@ Status canary_allows(const store::View& view, const model::Service& service,
 }
 
 // Like begin_update(), but for a job, which runs again if it was changed or has failed
-// (decisions/0035).
+// (docs/internals/planning.md#slots-and-jobs).
 void begin_run(model::Service& job, const model::ServiceSpec& before, model::ServiceSpec after) {
   after.as_given = before.as_given;
   after.owner = before.owner;
@@ -455,7 +455,7 @@ void begin_update(model::Service& service, const model::ServiceSpec& before,
                   const model::ServiceSpec& after) {
   if (model::is_rebalancing(service)) service.rollout.reset();  // its plan is out of date
   // The spec being replaced becomes the rollback target, unless it never ran. In that case the
-  // existing target is kept (decisions/0017).
+  // existing target is kept (docs/internals/planning.md#updates).
   if (model::has_reached_spec(service)) service.previous_spec_version = service.spec_version;
   const auto last = std::exchange(service.rollout, std::nullopt);
   // If the last rollout hasn't succeeded, some slots may still have outdated tasks. So start a new

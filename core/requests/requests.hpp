@@ -45,10 +45,10 @@ Result<model::ServiceId> create_service(store::Draft& draft, model::ServiceSpec 
                                         const std::set<std::string>& changing = {});
 // Stores the service's new spec. A rolling update then replaces the tasks; an update already in
 // progress starts over. A later rollback returns to the replaced spec or, if that spec never
-// finished rolling out, to the last spec that worked (decisions/0017). A job can't be rolled back,
-// and runs again instead of being updated. Errors: conflict if the spec has changed since the
-// client read the service at `version`; unimplemented if the name or the kind of mode (such as
-// replicated or global) would change.
+// finished rolling out, to the last spec that worked. A job can't be rolled back, and runs again
+// instead of being updated. Errors: conflict if the spec has changed since the client read the
+// service at `version`; unimplemented if the name or the kind of mode (such as replicated or
+// global) would change.
 Status update_service(store::Draft& draft, model::ServiceId id, uint64_t version,
                       model::ServiceSpec spec);
 // Like update_service(), for a deploy that will also update the services in `changing`. The service

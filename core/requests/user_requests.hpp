@@ -1,7 +1,7 @@
 // Requests that add, change and remove the users of the API's TLS listener, as changes to a draft.
 //
 // Users' certificates have their own root CA, separate from the nodes' root. It is created with the
-// first user and deleted with the last (docs/internals/decisions/0051-users-have-their-own-root.md). An error
+// first user and deleted with the last (docs/internals/access.md#users). An error
 // leaves the draft unchanged.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once

@@ -6,7 +6,7 @@
 //   /var/lib/docker                          logs and volumes, each below the bind's target
 //
 // Other paths below /var/lib/docker are not redirected. With the service label `skep.api=host`,
-// nothing is (docs/internals/decisions/0040-dockers-paths-lead-to-skep.md). Pure; any thread.
+// nothing is (docs/internals/containers.md#dockers-paths). Pure; any thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

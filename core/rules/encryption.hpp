@@ -1,4 +1,5 @@
-// Which networks are encrypted, and which nodes can take part in them (decisions/0066).
+// Which networks are encrypted, and which nodes can take part in them
+// (docs/internals/networks.md#encryption).
 //
 // An overlay is encrypted by its own option or by the cluster's setting. Its packets travel between
 // the nodes' inner addresses, which exist only inside the encrypted tunnel. All functions are pure.

@@ -4,7 +4,7 @@
 // A node reports its grants in its plugin list, so that the scheduler can pick a suitable node. The
 // node checks each task again. Standalone containers need no grant. Pure; any thread.
 //
-// The rules: docs/reference/run.md#services
+// The rules: docs/reference/containers.md#services
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -58,7 +58,8 @@ bool is_default_network_driver(std::string_view driver);
 // that the node advertises if it is a manager. Each is unset if there is no such IPv4 address.
 Ipv4 seen_address(const Node& node);
 Ipv4 advertised_address(const Node& node);
-// Where other nodes send the node's tunnel packets (decision 0065). None if it has no IPv4 address.
+// Where other nodes send the node's tunnel packets (docs/internals/networks.md#tunnels). None if it
+// has no IPv4 address.
 Ipv4 tunnel_address(const Node& node);
 // The node's IPv4 addresses: the one that the managers observe, the advertised one, and the data
 // path address. Entries may be equal to each other, or unset.

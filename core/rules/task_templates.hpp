@@ -4,7 +4,7 @@
 // Managers store the templates unexpanded, and validate them with a trial run. A node expands them
 // once for each task, and then keeps only the result. Pure; any thread.
 //
-// The rules: docs/reference/stacks.md#templates
+// The rules: docs/reference/swarm.md#templates
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -3,10 +3,11 @@
 // A group is a set of services that ties connect (core/rules/ties.hpp). If A and B share a volume,
 // and B and C have the same label skep.group, all three are one group, even while B has no task.
 //
-// Neither a group nor its node is stored (docs/internals/decisions/0131). A group with pinned data
-// belongs on the node that has the data, and waits for that node. Any other group belongs where its
-// tasks are. So when they are all evicted, the first replacement chooses a node that suits every
-// member, and the others follow it. core/planner/groups.cpp moves tasks that are left elsewhere.
+// Neither a group nor its node is stored (docs/internals/planning.md#placement). A group with
+// pinned data belongs on the node that has the data, and waits for that node. Any other group
+// belongs where its tasks are. So when they are all evicted, the first replacement chooses a node
+// that suits every member, and the others follow it. core/planner/groups.cpp moves tasks that are
+// left elsewhere.
 //
 // Pure; any thread. The results point into the view, and describe it at the time of the call.
 //

@@ -1,5 +1,5 @@
 // Finds the nodes that must get no tasks with overlays or ingress ports, because their tunnels to
-// the other nodes don't work (decisions/0064).
+// the other nodes don't work.
 //
 // A node is excluded only if it reports itself as cut off, and only while fewer than half of the
 // nodes do. If more do, the network or the probes are the likely cause, and excluding those nodes

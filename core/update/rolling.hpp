@@ -5,7 +5,7 @@
 // old one still runs. Then they swap. With *stop-first*, the old task is stopped and the next one
 // starts after it exits. With *start-first*, the next one starts immediately and the old one is
 // stopped once it is running. So an image that can't be pulled costs no replica in either order.
-// Docker stops the old task first and pulls afterwards (docs/internals/decisions/0016).
+// Docker stops the old task first and pulls afterwards.
 //
 // All state is read from the rows: which slots still have an outdated task, which are in progress
 // (their new task has not yet run for the delay), and how many new tasks have failed. A new leader

@@ -35,7 +35,7 @@ bool has_closed_port(const Task& task) {
 
 // The state by which the rollout judges a new task. To an update, a task with a closed port is still
 // starting, so that a wrong port doesn't replace all tasks that work. A rollback or a rebalance
-// only brings back what ran before, and doesn't wait for the port (decision 0147).
+// only brings back what ran before, and doesn't wait for the port.
 TaskState progress_of(const Task& next, const PassContext& pass) {
   const bool is_unproven =
       pass.rollout && pass.rollout->kind == model::Rollout::Kind::update && !pass.rollout->reached;

@@ -9,7 +9,7 @@
 //
 // The file may be lost. The managers know the tasks, and the drivers the volumes. Standalone
 // containers, bridges and the ingress network have second copies in the folder `records` beside it
-// (decision 0092).
+// (docs/internals/containers.md#the-nodes-disk).
 //
 // Call it on the loop. Each write is one DiskQueue::submit(), so it may still be pending when the
 // call returns: pass its result to disk().confirm() before an action that needs the row. Reads

@@ -11,7 +11,7 @@
 // peer that was only down is treated as before from its first answer on.
 //
 // With a usual timeout of 1 s, tries get 1, 2 and 4 s. If the third is answered after 3 s, the
-// slack is 6 s (docs/internals/decisions/0155-timeouts-adapt-to-a-slow-peer.md).
+// slack is 6 s.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

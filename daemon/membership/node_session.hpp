@@ -45,7 +45,7 @@ class NodeSession {
   // session come from the new address.
   asio::awaitable<void> follow_addresses();
   // While this manager is locked, and so has no session, keeps telling `manager` which tasks still
-  // run here. If that one leads, it renews this node's lease (decision 0011).
+  // run here. If that one leads, it renews this node's lease (docs/internals/access.md#autolock).
   asio::awaitable<void> announce_lock(agent::ManagerAddress manager);
   bool is_open() const { return session_ != nullptr; }
   bool connected() const { return session_ && session_->connected(); }

@@ -2,8 +2,8 @@
 //
 // The original is authoritative, so an operator may edit it. The spare is used only if the original
 // is missing or is a truncated version of the spare, as after a power cut on a disk that ignores
-// flushes (decision 0092). A spare isn't flushed; skepd rewrites it at startup if it differs. All
-// calls block, and log their failures.
+// flushes. A spare isn't flushed; skepd rewrites it at startup if it differs. All calls block, and
+// log their failures.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -2,8 +2,8 @@
 //
 // The file has the format of `snapshot save`, and needs none of the raft log's files. In a locked
 // cluster its passphrase is the unlock key. It lacks the latest writes, so only the operator may
-// decide to go back to it (decision 0100). raft.before-upgrade is the same for the state just before
-// the last migration. Runs on the loop, and writes on a thread of its own.
+// decide to go back to it. raft.before-upgrade is the same for the state just before the last
+// migration. Runs on the loop, and writes on a thread of its own.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -8,7 +8,7 @@
 // A manager is demoted, or leaves, only when the others have its images.
 //
 // If an image's push is still under way, or this node can't know the list yet, a reservation
-// protects the folder from removal until the image is listed, or for an hour (docs/internals/decisions/0058).
+// protects the folder from removal until the image is listed, or for an hour.
 //
 // Runs on the loop. This object outlives the Manager, so after each wait it checks that one runs.
 // SPDX-License-Identifier: Apache-2.0

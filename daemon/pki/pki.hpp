@@ -7,7 +7,8 @@
 //
 // Only node certificates expire. All others are valid from 1970 on, so it does no harm if the clock
 // is wrong when they are issued. A running manager also issues itself an *authority certificate*,
-// which is never stored. It proves that the manager has the root key (decisions/0089).
+// which is never stored. It proves that the manager has the root key
+// (docs/internals/access.md#nodes-certificates).
 //
 // During a root rotation (core/identity/rotation.hpp), trust stores hold both roots and a
 // certificate's PEM is a chain: the node's certificate, then the new root cross-signed by the old

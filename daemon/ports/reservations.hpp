@@ -1,5 +1,5 @@
 // Reserves this node's published ports by binding sockets to them, so that no other process can
-// (docs/internals/decisions/0062).
+// (docs/internals/networks.md#published-ports).
 //
 // A port gets a wildcard socket for IPv4 and one for IPv6. If a process already listens on one
 // address, the port instead gets a socket on each of the node's other addresses. These stay after

@@ -163,7 +163,8 @@ Result<Descriptor> reserving_socket(model::Port port, const Address& address) {
                         ": " + std::strerror(code));
 }
 
-// The rule recognizes the socket by IP_TRANSPARENT and SO_MARK (decision 0063).
+// The rule recognizes the socket by IP_TRANSPARENT and SO_MARK
+// (docs/internals/networks.md#the-nodes-firewall).
 Status set_passes_firewall(const Descriptor& socket, bool passes) {
   if (set_option(socket, IPPROTO_IP, IP_TRANSPARENT, passes)) return {};
   return fail_errno("can't set IP_TRANSPARENT on a published port");

@@ -1,7 +1,8 @@
 // One end of an API tunnel: a two-way byte stream between a manager and a node's Docker Engine API.
 //
 // A tunnel has no socket. Other code, the carrier, moves its messages to the other end: between
-// nodes it uses RPCs, on a connection reserved for tunnels. See docs/internals/decisions/0052.
+// nodes it uses RPCs, on a connection reserved for tunnels. See
+// docs/internals/access.md#api-tunnels.
 //
 // Each direction has a flow-control window. A sender may fill it, and gets credit back as the data
 // is read. So a stalled reader buffers one window at most and delays no other tunnel, and every

@@ -2,7 +2,7 @@
 //
 // Our tc filter has a fixed priority and handle. So attaching replaces an earlier driver's program
 // atomically, detaching needs no saved state, and other software's filters are left alone. Classic
-// filters are used because tcx needs Linux 6.6 and was hardly faster (decisions/0019).
+// filters are used because tcx needs Linux 6.6 and was hardly faster.
 //
 // A Hooks object is used on one thread, and works in that thread's namespace.
 // SPDX-License-Identifier: Apache-2.0

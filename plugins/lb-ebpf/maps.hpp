@@ -153,7 +153,7 @@ class FlowTables {
   flow_counts total() const;
   void save_own_counts() const;
   // Keeps room in `brief` until `stop`, because the kernel may evict a flow that is in use from a
-  // full table (decision 0082). It runs on `sweeper_`, and shares only the kernel's maps.
+  // full table. It runs on `sweeper_`, and shares only the kernel's maps.
   void sweep(const std::stop_token& stop);
   // Evicts the longest idle flows from `brief`, down to `keep` entries. Returns how many remain.
   uint64_t evict_idle(uint64_t keep);

@@ -4,7 +4,8 @@
 // hash table for the whole machine. So packets first pass the nftables chain `admit`. A TCP flow
 // occupies an entry of the bounded set `half_open` until its handshake completes, for 10 s at most.
 // New UDP flows are rate-limited. Beyond these limits each sender still gets a small quota, so that
-// one sender can't lock out the others. Packets of known flows always pass (decisions/0061).
+// one sender can't lock out the others. Packets of known flows always pass
+// (docs/internals/networks.md#floods).
 //
 // Ingress and each overlay have their own sets. An overlay also has its own namespace, and so its
 // own count of conntrack entries. A full conntrack table never evicts an established connection.

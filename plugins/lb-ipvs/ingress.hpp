@@ -21,7 +21,7 @@
 //
 // Replies in flows 2 and 3 must leave by the device that the request came in on, wherever the
 // client is. So during routing, the client's address is swapped for a placeholder that is routed to
-// that device. Policy routing can't do that: the client may be this very node (decisions/0020).
+// that device. Policy routing can't do that: the client may be this very node.
 // Flow 1 also uses a placeholder if an outside client's address lies in a local bridge's subnet.
 //
 // Throws sdk::Failure. Works in the namespace of the calling thread.

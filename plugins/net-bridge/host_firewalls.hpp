@@ -2,9 +2,9 @@
 //
 // A packet must pass every table, so the driver's own table (firewall.hpp) can't overrule a drop in
 // another. iptables and firewalld are therefore told to forward the traffic of skep's interfaces
-// (decision 0063). The rules match prefixes of interface names, so they don't change with the
-// networks. Any other nftables chain that drops forwarded packets belongs to the operator: it is
-// reported, and never edited.
+// (docs/internals/networks.md#the-nodes-firewall). The rules match prefixes of interface names, so
+// they don't change with the networks. Any other nftables chain that drops forwarded packets
+// belongs to the operator: it is reported, and never edited.
 //
 // visit() never fails because of such a firewall, but returns a message for each firewall that isn't
 // as it should be. Calls block, and work in the namespace of the calling thread. Thread-safe.

@@ -22,9 +22,9 @@ using RulesByChain = std::map<std::string, std::vector<std::string>>;
 // open Docker's containers to ours: before Docker 28, those were protected only by the FORWARD
 // chain's default policy, which doesn't apply to packets that our rules accept.
 constexpr const char* kDockerIsolation = "DOCKER-ISOLATION-STAGE-2";
-// Accepts the tunnelled traffic of published ports after WireGuard has decrypted it (decision
-// 0066). These packets come from the nodes' addresses inside WireGuard, so they don't match a
-// firewall rule that the operator wrote for the nodes' real addresses.
+// Accepts the tunnelled traffic of published ports after WireGuard has decrypted it. These packets
+// come from the nodes' addresses inside WireGuard, so they don't match a firewall rule that the
+// operator wrote for the nodes' real addresses.
 constexpr const char* kDecryptedRule = "-s 241.0.0.0/16 -i skw+ -p udp -j ACCEPT";
 // Rules that accept IPv6 clients of published ports, which skep serves through a relay socket. They
 // recognise that socket by IP_TRANSPARENT and its socket mark; setting either needs a capability.

@@ -1,4 +1,5 @@
-// The probe namespace, from which a node tests its VXLAN path to other nodes (decision 0064).
+// The probe namespace, from which a node tests its VXLAN path to other nodes
+// (docs/internals/networks.md#probes).
 //
 //  ICMP and UDP probes (echo.hpp) -- VXLAN with id 0 ~~ overlays' UDP socket ~~ other nodes
 //

@@ -65,7 +65,7 @@ class PortReservations {
 // Overlays (port N) and the ingress tunnel (N + 1) can't share a socket. So a packet for N + 1 is
 // sent to N with a 1 in the last byte of its VXLAN header, and the receiver undoes that just before
 // delivery. The two changes cancel in the UDP checksum. Firewalls at the usual priorities see only
-// N (decision 0065).
+// N (docs/internals/networks.md#tunnels).
 //
 // The kernel merges arriving VXLAN packets (GRO) only for a port on which a VXLAN listens. A
 // placeholder VXLAN (PortReservations) listens while the node has no overlay. Not thread-safe.

@@ -1,5 +1,5 @@
-// The WireGuard namespace, whose only way out is a WireGuard device (decision 0066). The VXLAN
-// packets of encrypted networks pass through it:
+// The WireGuard namespace, whose only way out is a WireGuard device
+// (docs/internals/networks.md#encryption). The VXLAN packets of encrypted networks pass through it:
 //
 //  overlay's VXLAN ~~ socket in this namespace, 241.1.x.y --+
 //                                                           +-- WireGuard ~~ UDP 7946

@@ -18,7 +18,7 @@ namespace skep::containerd {
 
 namespace {
 
-// Decision 0142 lists what earlier versions do wrong.
+// docs/internals/containers.md#crun lists what earlier versions do wrong.
 constexpr const char* kCrunVersionMin = "1.21";
 
 // Why the node can't use crun, or "" if it can.

@@ -1,5 +1,5 @@
 // Chooses the OCI runtime: the program, runc or crun, with which containerd's shim sets up a
-// container. crun takes less CPU time, so it is preferred where it works (decision 0142).
+// container. crun takes less CPU time, so it is preferred where it works.
 //
 // The choice applies when a container starts. Its shim remembers the program, so a running
 // container is unaffected if the driver later chooses the other one.

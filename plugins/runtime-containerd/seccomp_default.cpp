@@ -132,8 +132,8 @@ constexpr const char* kArchitectureMap = R"([
 
 // The allowed socket families whose number is greater than AF_ALG's. AF_ALG and AF_VSOCK are denied
 // because no namespace isolates them, and AF_XDP because it can have a checksum written anywhere in
-// a packet (decision 0059).  This must be an allow list. A "not equal" rule could be bypassed by
-// setting the argument's upper 32 bits, which seccomp compares but the kernel ignores.
+// a packet. This must be an allow list. A "not equal" rule could be bypassed by setting the
+// argument's upper 32 bits, which seccomp compares but the kernel ignores.
 constexpr uint32_t kFamiliesAboveAlg[] = {AF_NFC, AF_KCM, AF_QIPCRTR, AF_SMC, AF_MCTP};
 
 constexpr uint32_t kQueryPersonality = 0xffffffff;

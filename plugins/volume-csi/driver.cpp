@@ -1,4 +1,4 @@
-// volume-csi: makes a CSI plugin a driver for cluster volumes. docs/reference/csi.md says how to run one.
+// volume-csi: makes a CSI plugin a driver for cluster volumes. docs/reference/cluster-volumes.md says how to run one.
 //
 //   create, remove, expand     CreateVolume, DeleteVolume, ControllerExpandVolume
 //   snapshot, remove_snapshot  CreateSnapshot, DeleteSnapshot

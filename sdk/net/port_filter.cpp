@@ -7,7 +7,8 @@
 //
 // With checksum offload, a sender chooses the offset at which the device writes the checksum. So an
 // attacker can change any two adjacent bytes after all filters have run, for example to forge a
-// tunnel's UDP port or another task's address (docs/internals/decisions/0059).
+// tunnel's UDP port or another task's address
+// (docs/internals/networks.md#filters-against-spoofing).
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/net/port_filter.hpp"
 

@@ -1,4 +1,5 @@
-// Anti-spoofing filters that restrict a task to its own MAC and IP address (docs/internals/decisions/0059).
+// Anti-spoofing filters that restrict a task to its own MAC and IP address
+// (docs/internals/networks.md#filters-against-spoofing).
 //
 // They are classic BPF programs for a tc hook, and are attached as part of a LinkSpec (drift.hpp).
 // A frame that passes goes on to the interface's other filters, such as a balancer's. The programs

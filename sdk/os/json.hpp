@@ -6,7 +6,7 @@
 // limits its length.
 //
 // skep's programs and its own drivers share this; it isn't part of the public driver API. Pure; any
-// thread. See docs/internals/decisions/0085.
+// thread. See docs/internals/inputs.md#json.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,7 +1,7 @@
 // The few things that Linux and macOS spell differently, or that only Linux has.
 //
 // The client runs on both, but is tested on Linux. So it uses only calls that they share, and no other file asks which
-// system it is compiled for (decision 0165). Any thread may call these functions.
+// system it is compiled for. Any thread may call these functions.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -4,7 +4,7 @@
 // number of tasks counts them by this weight. The formula includes the spec's encoded size, which
 // covers all fields, even future ones. Only fields that cost more than copying add extra weight.
 //
-// The store keeps each spec's weight. See docs/internals/decisions/0101.
+// The store keeps each spec's weight. See docs/internals/planning.md#batches.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -9,8 +9,8 @@
 // node returns with a first write, the claim names that node, and the replica is evicted to go back.
 //
 // Claims outlive their service, so that a deploy after `stack rm` finds the data again. Only the
-// oldest unused ones are ever deleted (docs/internals/decisions/0067). A slot's claims are derived from its
-// tasks' rows, so it may be checked any number of times.
+// oldest unused ones are ever deleted. A slot's claims are derived from its tasks' rows, so it may
+// be checked any number of times.
 //
 // The rules: docs/reference/semantics.md#local-volumes
 // SPDX-License-Identifier: Apache-2.0

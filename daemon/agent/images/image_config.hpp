@@ -1,7 +1,7 @@
 // The part of an image's configuration that the agent acts on, or shows in `inspect`.
 //
 // The runtime applies the rest itself: user, environment, entrypoint, command, working directory
-// and stop signal. docs/reference/registries.md lists every field. The image's author wrote this text, so a
+// and stop signal. docs/reference/images.md lists every field. The image's author wrote this text, so a
 // field of the wrong type counts as absent. Pure.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once

@@ -2,7 +2,7 @@
 //
 // Such a mount never works again, and a running container doesn't see a remount. So the container
 // is failed, and gets a fresh mount when it restarts. A server that is merely slow is tolerated.
-// docs/internals/decisions/0094-a-dead-mount-fails-its-container.md has the reasons.
+// docs/internals/containers.md#health has the reasons.
 //
 // Mounts are checked through /proc/PID/root, because the node's own path may be remounted already.
 //

@@ -178,7 +178,7 @@ class AgentSession {
 //
 // Daemons are often restarted together, so the leader may be restarting too. This waits a few
 // seconds for a new session. If there is no leader for that long, the next leader assumes that any
-// node may be restarting (docs/internals/decisions/0095-a-restart-needs-no-leader.md). Runs on the event
+// node may be restarting (docs/internals/failover.md#leases). Runs on the event
 // loop. `session` must outlive the call, and may be reassigned during it; if null, nothing is
 // announced. Stop the session afterwards. Errors: those of the last AgentSession::away().
 asio::awaitable<Status> announce_restart(const std::unique_ptr<AgentSession>& session);

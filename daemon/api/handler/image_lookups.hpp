@@ -3,7 +3,8 @@
 // Docker's clients resolve a tag to a digest with GET /distribution, and put the digest into the
 // spec. If that lookup fails they send the bare tag, just as for --no-resolve-image, where the user
 // wants no digest. To tell the two cases apart, the daemon remembers each failed lookup briefly,
-// until the next service create or update that names the tag. See docs/internals/decisions/0026.
+// until the next service create or update that names the tag. See
+// docs/internals/containers.md#images.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

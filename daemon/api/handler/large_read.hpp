@@ -12,7 +12,7 @@
 //
 // A list is printed in chunks, each only after the previous chunk was sent. So a slow client holds
 // a permit, a snapshot and one chunk, but no thread. It is disconnected if it reads nothing for a
-// minute, or has stalled for 3 s in total and others need a permit. See docs/internals/decisions/0030.
+// minute, or has stalled for 3 s in total and others need a permit.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

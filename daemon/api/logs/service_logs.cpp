@@ -8,7 +8,8 @@
 // A node that can't answer doesn't delay the others. It is reported in an error at the end of the
 // stream or, with `follow`, in an extra log line. With `follow` the manager also polls the store:
 // it connects to nodes that get a new task, and reconnects to lost nodes, resuming after their last
-// line. The stream then ends when the task ends or the service is removed. See docs/internals/decisions/0053.
+// line. The stream then ends when the task ends or the service is removed. See
+// docs/internals/containers.md#logs-and-streams.
 //
 // The connections to the nodes share one budget for their flow-control windows, so that a stalled
 // client doesn't make the manager buffer a full window for every node.

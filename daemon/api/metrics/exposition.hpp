@@ -1,7 +1,7 @@
 // Writes Prometheus' text format. Series may be added in any order; they come out grouped by name.
 //
 // To keep scrapes cheap, a set of labels, such as a container's, is escaped once and reused for all
-// its series (docs/internals/decisions/0070). Metrics named "..._total" are counters, and the rest gauges.
+// its series. Metrics named "..._total" are counters, and the rest gauges.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

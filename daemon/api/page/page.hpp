@@ -8,8 +8,8 @@
 // Browser tabs share connections, so each request is authenticated separately. When a login ends,
 // the connections whose latest request used it are closed, which also ends its streamed responses.
 //
-// The port is open while DATA_DIR/page-logins.json exists (docs/internals/decisions/0069). Runs on the event
-// loop. To shut down, call stop(), stop the loop, and then destroy the Page.
+// The port is open while DATA_DIR/page-logins.json exists (docs/internals/access.md#users). Runs on
+// the event loop. To shut down, call stop(), stop the loop, and then destroy the Page.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

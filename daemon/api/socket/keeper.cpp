@@ -3,7 +3,7 @@
 // A container that mounts the socket file stays bound to that inode, and an inode whose socket was
 // closed can never listen again. While skepd runs, this program only sleeps. While skepd is down,
 // it answers every request with 503. It never has to be stopped: once skepd is down and no process
-// has the file mounted, it removes the file and exits. See docs/internals/decisions/0031.
+// has the file mounted, it removes the file and exits.
 // SPDX-License-Identifier: Apache-2.0
 #include <poll.h>
 

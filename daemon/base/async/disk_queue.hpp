@@ -1,5 +1,5 @@
 // Runs the event loop's small file operations in order on a thread, so that a disk that hangs
-// doesn't stall the loop (decision 0129).
+// doesn't stall the loop (docs/internals/containers.md#the-nodes-disk).
 //
 // Such an operation usually takes microseconds, so the loop waits briefly for its result. If the
 // result is late, the queue is *behind*: until it has caught up, jobs are added without waiting.

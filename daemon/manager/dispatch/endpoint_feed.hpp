@@ -8,7 +8,7 @@
 //
 // A topic's digest is the sum of its entries' hashes, so it is the same on every manager. The log
 // records the digest before each change. A node that reconnects sends its digest and resumes at
-// that point in the log, even with another leader (decision 0079). No I/O.
+// that point in the log, even with another leader (docs/internals/networks.md#the-feed). No I/O.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

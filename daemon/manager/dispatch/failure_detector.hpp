@@ -2,7 +2,7 @@
 //
 // core/dispatcher/leases.hpp has the rules; this class adds the clock and the timer, and writes the
 // result to the node's row. Leases aren't replicated: a new leader grants every ready node a new
-// one (docs/internals/decisions/0095-a-restart-needs-no-leader.md).
+// one (docs/internals/failover.md#leases).
 //
 // Runs on the daemon's loop, and acts only on the leader.
 // SPDX-License-Identifier: Apache-2.0

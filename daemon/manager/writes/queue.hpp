@@ -16,9 +16,9 @@
 // since they changed nothing.
 //
 // Only one transaction is in flight at a time, so a Draft is always based on the committed state.
-// With one voter and group commit, stacking drafts would gain nothing (docs/internals/decisions/0002). If a
-// proposal's outcome can't be known, all waiting callers are notified immediately and the planner
-// restarts from the committed state.
+// With one voter and group commit, stacking drafts would gain nothing
+// (docs/internals/consensus.md#writes). If a proposal's outcome can't be known, all waiting callers
+// are notified immediately and the planner restarts from the committed state.
 //
 // Runs on the daemon's loop. Callers may keep the store's rows; the store itself lives as long as
 // the queue.

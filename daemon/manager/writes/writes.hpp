@@ -166,7 +166,7 @@ struct GroupFacts {
 
 // Whether the write creates an object or adds replicas. A leader with a full disk refuses only such
 // writes, since any other write may help to free space. Creating a job is exempt, because a job may
-// free space too (decision 0091).
+// free space too.
 bool needs_disk_space(const Write& write, const store::View& view);
 
 // Applies `write` to `draft`, the uncommitted transaction. On error, `draft` is unchanged. The

@@ -1,5 +1,5 @@
 // `skep backup`: sets up, makes, lists, checks and deletes the cluster's backups.
-// See docs/reference/cluster-backups.md.
+// See docs/reference/backups.md.
 // SPDX-License-Identifier: Apache-2.0
 #include "features/backup/feature.hpp"
 

@@ -2,7 +2,7 @@
 //
 // A job is killed if its client leaves, except for a restore, which alone can't be cut short without harm.
 // Its response is framed like a container's output: stderr has the job's lines for the user, and stdout has
-// its JobReport. See docs/internals/decisions/0138.
+// its JobReport. See docs/internals/volumes.md#backups.
 // SPDX-License-Identifier: Apache-2.0
 #include <boost/asio/posix/stream_descriptor.hpp>
 

@@ -2,7 +2,7 @@
 //
 // It decides nothing: it carries out the plans that skepd serves, and reports what happened. It is
 // plain blocking code that calls skepd's API as an administrator. Its working directory is a private
-// folder in memory. See docs/internals/decisions/0138.
+// folder in memory. See docs/internals/volumes.md#backups.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

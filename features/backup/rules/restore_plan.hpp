@@ -6,8 +6,8 @@
 //
 // The caller fills the targets, plans again with those that have failed, and only then makes the
 // writes. A service is in the plan only if it will mount what was restored. So one bad volume costs
-// its own services, and none starts without its data or as its second writer. See docs/internals/decisions/0139. Pure; any
-// thread.
+// its own services, and none starts without its data or as its second writer. See
+// docs/internals/volumes.md#restores. Pure; any thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

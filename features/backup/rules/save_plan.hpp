@@ -3,7 +3,7 @@
 // Every item that is to be saved has a step, even if it can't be read. Its step then says why, and
 // the backup is partial. So nothing is left out by being unreachable. Pure; any thread.
 //
-// The rules: docs/reference/cluster-backups.md
+// The rules: docs/reference/backups.md
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

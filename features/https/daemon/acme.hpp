@@ -2,7 +2,7 @@
 //
 // uacme runs as an unprivileged user, and dies with skepd. It has a mount namespace with a file
 // system in memory over /etc/ssl. So no key reaches the disk, and we can choose the roots that it
-// trusts: before version 1.7.6 it reads them only from Debian's path (decisions/0135).
+// trusts: before version 1.7.6 it reads them only from Debian's path.
 //
 // The functions block, so they must not run on the event loop.
 // SPDX-License-Identifier: Apache-2.0

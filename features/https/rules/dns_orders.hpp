@@ -5,7 +5,8 @@
 // in the store. The job prints the certificate, and the leader reads it from the job's log. All of that
 // is stored, so the next leader finishes an order that this one has begun.
 //
-// Orders keep the waits of certificates.hpp. Pure; any thread. See docs/internals/decisions/0160.
+// Orders keep the waits of certificates.hpp. Pure; any thread. See
+// docs/internals/https.md#certificates.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -4,7 +4,8 @@
 // which has its rules. It reaches the site at the service's virtual IP, so scaling and updates don't
 // change the configuration, unless they change the port or the site is sticky.
 //
-// The reasons are in docs/internals/decisions/0136 and 0159.
+// The reasons are in docs/internals/https.md#the-proxy and
+// docs/internals/https.md#rules-for-a-site.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

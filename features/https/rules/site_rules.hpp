@@ -6,7 +6,7 @@
 // Whoever may deploy can write these labels. So each value becomes a member of SiteRules, and only
 // those reach the proxy's configuration. Pure; any thread.
 //
-// The rules: docs/reference/https-rules.md
+// The rules: docs/reference/https.md#rules-for-a-site
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

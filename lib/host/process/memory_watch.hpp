@@ -1,7 +1,7 @@
 // Ends a driver's helper process when it uses too much memory.
 //
 // It isn't an rlimit, because the programs that the driver starts would inherit one, and many can't
-// run under it (decision 0123). Their memory doesn't count here.
+// run under it. Their memory doesn't count here.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

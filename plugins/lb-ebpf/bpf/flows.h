@@ -8,7 +8,7 @@
  * - Complete handshakes are cheap too. So `open_flows` may grow only slowly, and for one client
  *   more slowly still. Further connections are in `excess_flows`, and can only evict each other.
  * - Closed connections and UDP flows are in `brief_flows`, so they don't evict an idle connection.
- *   The driver evicts the longest idle of them before that table is full (decision 0082).
+ *   The driver evicts the longest idle of them before that table is full.
  *
  * Two flows may look the same after translation: one client port can be connected to two nodes that
  * chose the same backend. The second flow then gets another source port. The candidates follow from

@@ -17,7 +17,7 @@
  *
  * These paths bypass the node's stack, so they make its checks themselves: a source must fit the
  * device by which it came, and a reply needs the flow of its request. That flow, not the client's
- * address, says where the reply goes (docs/internals/decisions/0060).
+ * address, says where the reply goes.
  *
  * The first packet of an outside client's flow makes a detour through the node's firewall, from
  * skep_uplink to skep_loopback (sdk/net/firewall_tags.hpp).
@@ -47,7 +47,7 @@ enum { short_key_bytes = offsetof(struct bpf_tunnel_key, local_ipv4) };
 
 /* The header that overwrites the two MACs of a tunnelled frame. It has a copy of the published port
  * for the receiver to check, because a container can get the packet's port changed after the
- * sending node's programs have run (docs/internals/decisions/0059). */
+ * sending node's programs have run. */
 struct envelope {
   __be16 destination_prefix;
   __be32 backend;

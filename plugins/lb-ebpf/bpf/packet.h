@@ -44,7 +44,7 @@
  *
  * The kernel evicts entries that were never looked up before all others, however young they are
  * (kernel/bpf/bpf_lru_list.c). In a table full of finished flows, those are the flows that wait for
- * their first reply. The lookup here makes a new entry the last to go (docs/internals/decisions/0082). */
+ * their first reply. The lookup here makes a new entry the last to go. */
 static __always_inline bool write_lru(void* map, const void* key, const void* value, __u64 flags) {
   if (bpf_map_update_elem(map, key, value, flags)) return false;
   bpf_map_lookup_elem(map, key);

@@ -4,7 +4,7 @@
 //
 // The loop's utilisation shows what a second draft in flight could gain. Flushing one batch would
 // overlap with planning the next, so at best a cycle takes the longer of the two instead of their
-// sum (docs/internals/decisions/0002).
+// sum.
 // Usage: bench_queue FOLDER [SECONDS] (creates a temporary folder on the disk to measure).
 // SPDX-License-Identifier: Apache-2.0
 #include <time.h>

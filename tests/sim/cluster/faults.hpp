@@ -35,7 +35,7 @@ class Faults {
   void cut_off(size_t host, Time until);
   void switch_off(size_t host, Time until);
   // A node that could not announce its restart is excused only if a fault other than a restart also
-  // hits a manager (docs/internals/decisions/0095-a-restart-needs-no-leader.md). These functions record both
+  // hits a manager (docs/internals/failover.md#leases). These functions record both
   // events.
   void stop_unannounced(size_t host, Time until);
   void hit_managers(size_t host, Time until);

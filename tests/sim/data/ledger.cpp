@@ -40,7 +40,7 @@ Ledger::Ledger(Machines& machines, Backups& backups) : machines_(machines), back
   machines.on_mount = std::bind_front(&Ledger::check_start, this);
   machines.on_write = std::bind_front(&Ledger::follow_write, this);
   machines.on_overwrite = std::bind_front(&Ledger::check_overwrite, this);
-  // cluster-backups.md: a new volume ends a loss if it is there before a backup has noticed that.
+  // backups.md: a new volume ends a loss if it is there before a backup has noticed that.
   machines.on_create = [this](const Place& place) {
     const Tokens lost = std::exchange(owed_[place], {});
     for (auto& [other, tokens] : owed_) {  // the machine may have been another node before
@@ -48,7 +48,7 @@ Ledger::Ledger(Machines& machines, Backups& backups) : machines_(machines), back
       if (other.node && (!node || node->has_left())) subtract(tokens, lost);
     }
   };
-  // cluster-backups.md: whoever names a substitute for a lost node does without its newer data.
+  // backups.md: whoever names a substitute for a lost node does without its newer data.
   backups.on_give_up = std::bind_front(&Ledger::give_up, this);
 }
 
@@ -486,7 +486,7 @@ Result<backup::RestorePlan> Ledger::restore(size_t backup, const backup::Restore
   check(!plan || !plan->left_out.empty() || !wish.is_whole() || filled.size() == entries.size(),
         "a restore of everything has left a volume out, and doesn't say so");
   if (is_written) return plan;
-  // cluster-backups.md#choosing-volumes: a new volume is saved once a label asks for that. A restore that fails
+  // backups.md#choosing-volumes: a new volume is saved once a label asks for that. A restore that fails
   // has brought back none.
   for (const Place& place : unlabelled) {
     if (!machines_.is_mounted(place)) owed_.erase(place);

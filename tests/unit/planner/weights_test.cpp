@@ -1,4 +1,4 @@
-// Tests that batches and limits count a task by the weight of its spec (docs/internals/decisions/0101).
+// Tests that batches and limits count a task by the weight of its spec.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 

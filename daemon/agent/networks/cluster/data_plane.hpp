@@ -91,7 +91,7 @@ class DataPlane {
   const endpoints::Table& directory() const { return directory_; }
   model::NodeId self() const { return self_; }
   // The local IP address at which this node receives tunnelled packets. Behind NAT it differs from
-  // the address that the managers list (decision 0065). Unset if they list none.
+  // the address that the managers list. Unset if they list none.
   model::Ipv4 own_address() const { return local_; }
   // Sets the address from which the leader sees this node connect. The next follow_address() uses
   // it.

@@ -1,9 +1,10 @@
 // Records which sandbox owns which host-mode port, and describes those ports to the balancer.
 //
 // A host-mode port is published only on the node of its container. The balancer treats it as an
-// ordinary service with a local backend (docs/internals/decisions/0041). A sandbox owns its ports from just
-// before its process starts until it exits, healthy or not. It then stays a draining backend until
-// its sockets have sent their remaining data, even if a successor owns the port by then.
+// ordinary service with a local backend (docs/internals/networks.md#sandboxes). A sandbox owns its
+// ports from just before its process starts until it exits, healthy or not. It then stays a
+// draining backend until its sockets have sent their remaining data, even if a successor owns the
+// port by then.
 //
 // Separately, keep() lists the ports that stay bound for as long as a container is meant to run.
 // That isn't ownership: it only stops other processes from taking a port between two owners.

@@ -10,7 +10,8 @@
 // A task gets its addresses and names from the managers. A standalone container gets them from the
 // node, and its networks may change while it runs. Unless it has joined the network "bridge", its
 // first endpoint is hidden from users and isolated from other containers. Without any network it
-// keeps that endpoint's address, but has no interface. docs/internals/decisions/0056 has the reasons.
+// keeps that endpoint's address, but has no interface. docs/internals/networks.md#sandboxes has the
+// reasons.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -4,7 +4,7 @@
 // is written after the driver's answer: a network without a row is removed at the next start. The
 // node forwards nothing from or to a user's bridge, whether or not the user called it internal.
 // Its containers reach the outside through the node's own bridge, as tasks do
-// (docs/internals/decisions/0056). Runs on the loop.
+// (docs/internals/networks.md#sandboxes). Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
