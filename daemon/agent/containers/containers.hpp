@@ -130,7 +130,6 @@ struct LogQuery {
   std::function<void()> caught_up{};
   size_t readers = 1;  // how many logs the request reads at once; they share its memory
   // The rest is for the logs of services, and is applied by the API.
-  std::string grep{};   // only lines with this text count, in any case of ASCII letters
   bool former = false;  // include the tasks that have left the history
 };
 

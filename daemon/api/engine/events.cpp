@@ -82,6 +82,7 @@ void follow_other_managers(Context& context, const Request& request, EventSpan s
 
 // How long a request whose `until` is in the past waits for the other managers' audit events.
 constexpr std::chrono::seconds kPastAuditsWait{5};
+constexpr size_t kPastBytesAtOnce = 32 << 10;
 
 // The values of an event's Type. Each is also the name of a filter, as in `--filter service=web`.
 #define SKEP_FILE_OBJECT_TYPE(Type, noun) noun,
@@ -160,9 +161,11 @@ Answer events(Context& context, const Request& request, Exchange& exchange) {
   EventLog::Reader reader(context.events);
   const Events past = co_await past_events(context.events, choice, span);
   if (!co_await exchange.begin_stream(200, "application/json")) co_return Response::sent();
+  std::string lines;
   for (const auto& event : past) {
-    if (!choice.has(*event)) continue;
-    if (!co_await exchange.write(event_line(*event))) co_return Response::sent();
+    if (choice.has(*event)) lines += event_line(*event);
+    if (lines.empty() || (lines.size() < kPastBytesAtOnce && &event != &past.back())) continue;
+    if (!co_await exchange.write(std::exchange(lines, {}))) co_return Response::sent();
   }
   async::CoroutineGroup feeds(context.loop.get_executor());
   if (filters.has("type") && filters.allows_equal("type", kAuditEvent) && !request.forwarded &&

@@ -9,6 +9,7 @@ import type { Entry } from "./timeline";
 const HEIGHT = 140;
 const SNAP_PX = 4; // two weeks have several points to a pixel, and the pointer takes the highest nearby
 const DAY_S = 86_400;
+const DENSE_POINTS = 1000; // more get a thin line, which is also several times as quick to draw
 
 // A canvas can't use the styles' variables. These colours suit both themes.
 const AXIS = {
@@ -69,8 +70,11 @@ function drawMarks(plot: uPlot, marks: Entry[]) {
   }
 }
 
-function optionsOf({ colour, second, topMin, ticks, format }: Kind): Omit<uPlot.Options, "width" | "height"> {
-  const line = (stroke: string) => ({ stroke, width: 2, points: { show: false, filter: loneSamples, fill: stroke } });
+type Look = Omit<uPlot.Options, "width" | "height">;
+
+function optionsOf({ colour, second, topMin, ticks, format }: Kind, points: number): Look {
+  const width = points > DENSE_POINTS ? 1 : 2;
+  const line = (stroke: string) => ({ stroke, width, points: { show: false, filter: loneSamples, fill: stroke } });
   return {
     padding: [12, 14, 0, 0],
     legend: { show: false },
@@ -86,7 +90,7 @@ function optionsOf({ colour, second, topMin, ticks, format }: Kind): Omit<uPlot.
         incrs: [60, 120, 300, 600, 1200, 1800, ...[1, 2, 3, 6, 12, 24, 48, 96, 168].map((hours) => hours * 3600)],
         grid: { show: false },
         values: (_, splits, _axis, _space, step) =>
-          splits.map((time) => (step < DAY_S ? clock(time * 1000).slice(0, 5) : day(time * 1000))),
+          splits.map((time) => (step < DAY_S ? clock(time * 1000).slice(0, 5) : day(time * 1000).split(",")[0]!)),
       },
       { ...AXIS, size: 58, incrs: ticks, values: (_, splits) => splits.map(format) },
     ],
@@ -106,7 +110,8 @@ export function Chart({ kind, times, lines, marks, linkAt }: ChartProps) {
       setCursor: [(one) => setPointed(one.cursor.idx == null ? undefined : highestNear(one, one.cursor.left!))],
       draw: [(one) => drawMarks(one, shownMarks.current)],
     };
-    const made = (plot.current = new uPlot({ ...optionsOf(kind), ...size(), hooks }, [times, ...lines], box.current!));
+    const options = { ...optionsOf(kind, times.length), ...size(), hooks };
+    const made = (plot.current = new uPlot(options, [times, ...lines], box.current!));
     const observer = new ResizeObserver(() => made.setSize(size()));
     observer.observe(box.current!);
     return () => {
@@ -114,7 +119,7 @@ export function Chart({ kind, times, lines, marks, linkAt }: ChartProps) {
       made.destroy();
     };
   }, []);
-  useLayoutEffect(() => plot.current!.setData([times, ...lines]), [times]);
+  useLayoutEffect(() => void (plot.current!.data[0] === times || plot.current!.setData([times, ...lines])), [times]);
   function follow({ clientX }: MouseEvent) {
     const left = clientX - plot.current!.over.getBoundingClientRect().left;
     if (linkAt && left >= 0) location.hash = linkAt(highestNear(plot.current!, left));
