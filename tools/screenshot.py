@@ -30,6 +30,7 @@ SHOP = {
             "sh -c 'echo reading the settings; echo fatal: SMTP_HOST is not set; exit 1'",
 }
 VIEWS = ("", "services", "services/shop_web", "services/shop_mail", "services/shop_api/logs", "services/shop_db/settings",
+         "services/shop_db/terminal", "tasks/TASK",
          "stacks", "stacks/shop", "deploy", "nodes", "nodes/node2", "volumes", "backups", "secrets", "drivers", "events")
 
 
@@ -46,6 +47,7 @@ def deploy(page):
     page.sees("4 new")
     page.refresh()  # fills the gaps that the old tasks have left
     page.sees("SMTP_HOST")
+    page.sees("shop_mail crashed", ".timeline")
 
 
 def picture(page):
@@ -59,14 +61,14 @@ def main():
     with Browser() as page:
         deploy(page)
         if len(sys.argv) == 1:
-            page.emulate(1160, 690, scale=1.5)
+            page.emulate(1160, 884, scale=1.5)
             small = picture(page).quantize(method=Image.Quantize.MAXCOVERAGE, kmeans=1)
             return small.save(ROOT / "docs/page.png", optimize=True)
         place = pathlib.Path(sys.argv[1])
         place.mkdir(parents=True, exist_ok=True)
         for view, width, theme in itertools.product(VIEWS, (1280, 390), ("light", "dark")):
             page.emulate(width, 1000, theme)
-            page.go(view)
+            page.go(view.replace("TASK", node1.running("shop_db")[0]["ID"]))
             picture(page).save(place / f"{view.replace('/', '-') or 'overview'}-{width}-{theme}.png")
 
 

@@ -71,6 +71,11 @@ function Charts({ history, service }: { history: History; service?: string }) {
           <p class="muted">Charts of CPU and memory appear when a task has run for a little while.</p>
         )
       )}
+      {shown && (
+        <p class="muted hint">
+          Upright lines are the events below. {service ? "A click leads to the log." : "The figures are those of its tasks."}
+        </p>
+      )}
       {history.Missing.length > 0 && <Failure error={`the charts lack what these nodes may have: ${history.Missing.join("; ")}`} />}
       {marks.length > 0 && <Digest entries={marks} />}
     </>
@@ -94,7 +99,6 @@ export function Usage({ of, id }: { of: "service" | "node"; id: string }) {
             {title}
           </button>
         ))}
-        {service && <span class="muted">Upright lines are the events below. A click leads to the log.</span>}
       </div>
       <Span key={span} query={`${of}=${id}&span=${span}`} service={service} />
     </section>
