@@ -159,11 +159,9 @@ void tell(Story& story, const store::Replaced<model::Service>& change) {
   Entry entry = about_service("service", service.name, spec.get());
   if (!after) {
     entry.text += "was removed";
-  } else if (!spec) {
-    return;
-  } else if (!before) {
+  } else if (spec && !before) {
     entry.text += "was created with " + image_of(*spec);
-  } else if (!describe_change(story, *before, *after, *spec, entry)) {
+  } else if (!spec || !describe_change(story, *before, *after, *spec, entry)) {
     return;
   }
   if (!spec || !is_told_by_deploy(story, *spec, entry)) story.add(std::move(entry));

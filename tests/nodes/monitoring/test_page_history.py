@@ -9,7 +9,7 @@ from sites import Sites
 from standbys import armed, cut_power, needs_btrfs
 
 ActionChains = pytest.importorskip("selenium.webdriver", reason="Debian's python3-selenium is not installed").ActionChains
-from browser import link, soon
+from browser import link, soon  # noqa: E402
 
 pytestmark = [pytest.mark.cluster(3), pytest.mark.endurance, needs("chromedriver"), needs_btrfs]
 HTML = "<img/src=x/onerror=alert(1)>"

@@ -16,7 +16,7 @@ from harness import BUSYBOX, Matching, eventually, needs, node1, node2
 from standbys import needs_btrfs, places, standby, taken_at
 
 Select = pytest.importorskip("selenium.webdriver.support.select", reason="Debian's python3-selenium is not installed").Select
-from browser import link, soon
+from browser import link, soon  # noqa: E402
 
 pytestmark = [pytest.mark.cluster(2), pytest.mark.endurance, needs("chromedriver")]
 LOAD = r"CPU\s+\d+ % of \d+ cores?\s+Memory\s+[1-9]\d* % of [\d.]+ GiB"
