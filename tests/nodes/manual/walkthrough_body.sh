@@ -48,13 +48,14 @@ in_runtime() { on "$1" ctr -a "$SKEP_PLAYGROUND_DIR/$prefix$1/containerd.sock" -
 nothing_in_runtime() { [[ -z $(in_runtime "$1") ]]; }
 
 form_the_cluster() {
-  local line old
+  local line old columns='' load=$
+  [[ $program != skep ]] || columns=' +CPU +MEMORY' load=' +[0-9]+% of '  # Docker's client knows no load
   line=$(type 1 swarm init --advertise-addr 10.77.0.11 | tee "$scratch/init" | join_line)
   says '^Swarm initialized: current node \([0-9a-z]{25}\) is now a manager\.$' cat "$scratch/init"
-  says '^ID +HOSTNAME +STATUS +AVAILABILITY +MANAGER STATUS +ENGINE VERSION +CPU +MEMORY$' type 1 node ls
-  says "^[0-9a-z]{25} \* +${prefix}1 +Ready +Active +Leader +[0-9.]+(-rc[0-9]+)? +[0-9]+% of " type 1 node ls
+  says "^ID +HOSTNAME +STATUS +AVAILABILITY +MANAGER STATUS +ENGINE VERSION$columns$" type 1 node ls
+  says "^[0-9a-z]{25} \* +${prefix}1 +Ready +Active +Leader +[0-9.]+(-rc[0-9]+)?$load" type 1 node ls
   says '^This node joined a swarm as a worker\.$' paste 2 "$line"
-  wait_until 5 node_shows "^[0-9a-z]{25}   +${prefix}2 +Ready +Active +[0-9.]+(-rc[0-9]+)? +[0-9]+% of "
+  wait_until 5 node_shows "^[0-9a-z]{25}   +${prefix}2 +Ready +Active +[0-9.]+(-rc[0-9]+)?$load"
   refuses 'not a swarm manager' type 2 node ls
 
   expect "$line" join_line < <(type 1 swarm join-token worker)
