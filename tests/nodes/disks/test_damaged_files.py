@@ -19,7 +19,7 @@ DAMAGES = {"missing": os.remove,
            "half": lambda path: os.truncate(path, path.stat().st_size // 2)}
 # Patterns below data/. The files of one row are damaged together.
 REPAIRED = {
-    "originals": ["agent.db", "agent.db-wal", "membership.json", "node-name", "pki/node.pem", "pki/root.crt",
+    "originals": ["agent.db", "agent.db-wal", "history.db*", "membership.json", "node-name", "pki/node.pem", "pki/root.crt",
                   "page-logins.json", "skepd.lock", "raft.key", "raft.ballast", "plugins/net-*/*", "plugins/runtime-containerd/**/*"],
     "copies": ["*.spare", "pki/*.spare", "records/*/*", "plugins/volume-local/volumes/*/volume.json"],
     "latest rows": ["agent.db-wal"],
