@@ -44,7 +44,7 @@ def test_each_task_shows_its_own_cpu_and_memory(page):
     node1.skep("service create -d --name uneven --replicas 2 --stop-signal KILL --limit-cpu 0.2 -e SLOT={{.Task.Slot}}",
                BUSYBOX, "sh", "-c", script)
     page.go("services/uneven")
-    busy = Matching(r"^uneven\.2\t.*\t[12]\d(\.\d+)? % CPU, (29|3\d)(\.\d)? MiB")
+    busy = Matching(r"^uneven\.2\t.*\t[12]\d(\.\d+)? % CPU, (2[89]|3\d)(\.\d)? MiB")  # the ballast is 28.6 MiB
     soon(lambda: page.text("tr"), busy)
     soon(lambda: page.text("tr"), Matching(r"^uneven\.1\t.*\t0 % CPU, ([\d.]+ KiB|\d(\.\d+)? MiB)"))
     page.click("uneven.2")
