@@ -2,7 +2,7 @@
 //
 // The rules for specs know nothing of files, and their errors are only words. So the specs are checked
 // again with fewer and fewer of the file's values: the one that brings the error about is its place.
-// That works for every rule, also for one about two values, of which it names the later. Pure; any thread.
+// That works for every rule. If two values conflict, it names the later one. Pure; any thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -55,7 +55,7 @@ bool shows_load(const ListingOptions& listing) {
   });
 }
 
-// The nodes' loads by their ids. Null if there are none to be had, which never fails the list.
+// The nodes' loads by their ids. Null if the manager gives none; the nodes are still listed.
 Json node_loads(const Daemon& daemon, const Json& nodes) {
   constexpr size_t kLoadsShownMax =
       64;  // the route's limit: each node costs the manager a handshake

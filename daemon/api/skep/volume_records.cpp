@@ -8,7 +8,7 @@
 //
 // `node` is an id. "State" is expected, confirmed or lost. An administrator also gets "Driver" and
 // "DriverOpts", if the managers know them. A copy is incoming, standby or spare. With `all=1`, the list also
-// has the data of which only such copies are left, in the state "removed".
+// has removed data that still has such copies. Its state is "removed".
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/skep/volume_records.hpp"
 
