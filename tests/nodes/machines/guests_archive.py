@@ -2,16 +2,18 @@
 
 SPDX-License-Identifier: Apache-2.0
 """
+import pathlib
 import time
 
 import pytest
 
 from acme import Pebble, create_site, listed
-from harness import HTTPD, TREE, Matching, after, curl
+from harness import HTTPD, TREE, Matching, after, curl, needs
 from machine_apps import image_file, push
 from machines import patiently
 
-DEBIAN = TREE / "out/sysroot-amd64/root"
+DEBIAN, UNSTABLE = TREE / "out/sysroot-amd64/root", TREE / "out/sid-amd64/root"
+OLDER_RUNC = pathlib.Path("/usr/sbin/runc")  # this machine's, from a stable release of Debian
 TRACES = """find /etc /opt /run /usr/local /var/lib -name '*skep*' -prune -o -lname '*skep*' | grep -v ^/run/systemd
     ls /sys/class/net | grep ^sk; grep -hs 'skep\\|containerd' /proc/[0-9]*/comm /proc/mounts /etc/group; true"""
 
@@ -84,11 +86,12 @@ def test_the_bundled_restic_saves_and_restores_a_volume(one):
 
 
 @after(test_a_bare_machine_runs_containers_with_the_bundled_programs)
+@needs(OLDER_RUNC)
 def test_an_upgrade_keeps_containers_and_other_drivers_and_prefers_programs_that_came_later(one):
     one.put(TREE / "lib/abi/released/1.0/volume-dir-c.so", "/opt/skep/lib/skep/plugins/other.so")
     one.put(DEBIAN / "usr/lib/x86_64-linux-gnu/libcjson.so.1", "/usr/lib/libcjson.so.1")
-    one.put(DEBIAN / "usr/sbin/runc", "/usr/sbin/runc")
-    one.put(DEBIAN / "lib/systemd/system/containerd.service", "/etc/systemd/system/containerd.service")
+    one.put(OLDER_RUNC, "/usr/sbin/runc")
+    one.put(UNSTABLE / "usr/lib/systemd/system/containerd.service", "/etc/systemd/system/containerd.service")
     one.shell("""set -e; printf '[plugins.other]\npath = "other.so"\n' >>/etc/skep/skepd.toml
         chmod +x /usr/sbin/runc; cp skep/lib/skep/bundled/containerd* /usr/bin; systemctl start containerd""")
     container = one.container("web")
