@@ -134,7 +134,7 @@ release_tests() {
   build "${programs[@]}" skep-plugin-test skep_release_programs
   fetch_docker_client
   prepare_machines debian12 debian13 packaged
-  tools/sysroot.sh own amd64 out/bare bash coreutils curl dash findutils grep gzip iproute2 libstdc++6 mount sed tar
+  tools/sysroot.sh own amd64 out/bare bash coreutils curl dash findutils grep gzip iproute2 libc-bin libstdc++6 mount sed tar
   fetch_zig
   python3 tests/support/apps/base_layer.py
   build_first_release || die "can't build skep 1.0.0, which needs the whole history: git fetch --unshallow"
