@@ -144,7 +144,7 @@ Result<Json> Daemon::exchange(Method method, std::string_view path, std::string_
 std::vector<Result<Json>> Daemon::exchange_all(Method method,
                                                const std::vector<std::string>& paths) const {
   const Result<EngineClient> engine = client();
-  if (!engine) return {paths.size(), fail(engine.error())};
+  if (!engine) return std::vector<Result<Json>>(paths.size(), fail(engine.error()));
   std::vector<Result<Json>> all;
   for (const Result<Response>& response : engine->request_all(method, paths))
     all.push_back(json_of(response, paths[all.size()], *shared));
