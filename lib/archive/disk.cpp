@@ -22,7 +22,7 @@ constexpr long kZfsMagic = 0x2fc12fc1;
 Result<std::vector<Descriptor>> open_if_small(const Tree& tree) {
   std::vector<Descriptor> all;
   off_t bytes = 0;
-  SKEP_TRY(read_tree(tree, tree.root, ".", {Detail::basic}, [&](const Entry& entry) -> Status {
+  const auto open_one = [&](const Entry& entry) -> Status {
     if (!entry.content && !S_ISDIR(entry.about.st_mode)) return {};
     bytes += entry.about.st_size;
     if (all.size() == kSyncedFilesMax || bytes > kSyncedBytesMax)
@@ -33,7 +33,8 @@ Result<std::vector<Descriptor>> open_if_small(const Tree& tree) {
     SKEP_TRY(must(file, entry.name));
     sync_file_range(file, 0, 0, SYNC_FILE_RANGE_WRITE);  // fsync() reports the errors
     return {};
-  }));
+  };
+  SKEP_TRY(read_tree(tree, tree.root, ".", {Detail::basic}, open_one));
   return all;
 }
 
