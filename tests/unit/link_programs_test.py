@@ -13,17 +13,23 @@ SCRIPT = pathlib.Path(__file__).resolve().parents[2] / "packaging/archive/link-p
 BUNDLED = {"runc": "1.1.15+ds1-2+deb13u1", "restic": "0.18.0-1+b4", "ps": "2:4.0.2-3", "uacme": "1.7.4-1", "containerd": "1.6.20~ds1-1"}
 
 
-def choose(name, script):
-    """Whose program is linked, and what is printed, on a machine where `name` is that shell script, or is missing."""
+def choose(name, script, in_use=None):
+    """Whose program is linked, and what is printed, on a machine where `name` is that shell script, or is missing.
+
+    `in_use` is where the link of an earlier installation leads.
+    """
     with tempfile.TemporaryDirectory() as folder:
         tree, own = pathlib.Path(folder), pathlib.Path(folder, name)
-        for tool in "grep", "ln", "mkdir", "sed", "sort", "timeout":
+        for tool in "grep", "ln", "mkdir", "readlink", "sed", "sort", "timeout":
             (tree / tool).symlink_to(shutil.which(tool))
         if script is not None:
             own.write_text(f"#!/bin/sh\n{script}\n")
             own.chmod(0o755)
+        if in_use:
+            (tree / "installed/lib/skep/programs").mkdir(parents=True)
+            (tree / "installed/lib/skep/programs" / name).symlink_to(in_use)
         (tree / "versions.tsv").write_text(f"lib/libz.so.1\tzlib1g\t1.2\tzlib\t-\nlib/skep/bundled/{name}\t{name}\t{BUNDLED[name]}\t{name}\t-\n")
-        printed = subprocess.check_output([SCRIPT, tree], env={"PATH": folder}, text=True).strip()
+        printed = subprocess.check_output([SCRIPT, tree, tree / "installed"], env={"PATH": folder}, text=True).strip()
         target = os.readlink(tree / "lib/skep/programs" / name)
         return {str(own): "machine", f"/opt/skep/lib/skep/bundled/{name}": "bundled"}[target], printed
 
@@ -47,6 +53,12 @@ class Choice(unittest.TestCase):
 
     def test_the_machines_containerd_stays_even_if_it_is_older(self):
         self.assertEqual(choose("containerd", "echo containerd 1.6.8"), ("machine", ""))
+        self.assertEqual(choose("containerd", "echo containerd 1.6.8", in_use="/usr/bin/containerd"), ("machine", ""))
+
+    def test_the_bundled_containerd_in_use_gives_way_to_no_older_one(self):
+        in_use = "/opt/skep/lib/skep/bundled/containerd"
+        self.assertEqual(choose("containerd", "echo containerd 1.6.8", in_use), ("bundled", "containerd 1.6.20"))
+        self.assertEqual(choose("containerd", "echo containerd containerd.io v2.2.0", in_use), ("machine", ""))
 
 
 class EndOfLife(unittest.TestCase):
