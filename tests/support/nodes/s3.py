@@ -6,7 +6,7 @@ import http.server
 import threading
 import urllib.parse
 
-from traffic import inside
+from traffic import OUTSIDE, OUTSIDE_ADDRESS, inside
 
 # With keys, restic looks for none elsewhere.
 KEYS = "AWS_ACCESS_KEY_ID=tester\nAWS_SECRET_ACCESS_KEY=only-for-this-test\n"
@@ -83,15 +83,16 @@ class Request(http.server.BaseHTTPRequestHandler):
 
 
 class S3(http.server.ThreadingHTTPServer):
-    """Within `with`: serves on the node's loopback. `objects` is {key: bytes}, or None while there is no bucket.
+    """Within `with`: serves on the node's loopback, or without a node to the whole cluster.
 
-    The keys in `capped` are over a cap on downloads.
+    `objects` is {key: bytes}, or None while there is no bucket. The keys in `capped` are over a cap on downloads.
     """
 
-    def __init__(self, node):
-        with inside(f"/proc/{node.pid()}/ns/net"):
-            super().__init__(("127.0.0.1", 0), Request)
-        self.url, self.objects, self.refuses_reads = f"s3:http://127.0.0.1:{self.server_port}/bucket", None, False
+    def __init__(self, node=None):
+        namespace, address = (f"/proc/{node.pid()}/ns/net", "127.0.0.1") if node else (OUTSIDE, OUTSIDE_ADDRESS)
+        with inside(namespace):
+            super().__init__((address, 0), Request)
+        self.url, self.objects, self.refuses_reads = f"s3:http://{address}:{self.server_port}/bucket", None, False
         self.capped = set()
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
