@@ -343,8 +343,14 @@ class Judge::Reading {
                              (restart.condition == model::RestartCondition::any
                                   ? ", and will start again; restart: \"no\" runs it once"
                                   : "")};
-    const model::WallTime end = std::max(judge_.last_start_, judge_.terms_.since) +
-                                spec_->update.value_or(model::UpdateConfig()).monitor;
+    // A new task that listens nowhere may still be starting. In an update, its node has waited as long already.
+    const model::WallTime since = judge_.terms_.since,
+                          patience = judge_.last_start_ + kStartTimeMin;
+    const bool is_updated = service_.rollout && service_.rollout->started_at >= since;
+    if (judge_.deaf_ > 0 && !is_updated && judge_.last_start_ >= since && now_ < patience)
+      return {.text = counts + " running", .changes_at = patience};
+    const model::WallTime end =
+        std::max(judge_.last_start_, since) + spec_->update.value_or(model::UpdateConfig()).monitor;
     const bool is_watched =
         (!watch_.is_proven || !judge_.failing_.empty()) && judge_.running_ > 0 && now_ < end;
     if (!is_watched) return {State::up, counts + " running"};

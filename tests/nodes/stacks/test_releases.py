@@ -48,6 +48,13 @@ def test_a_bad_deploy_is_rolled_back_without_its_client(project):
     assert node1.skep("status", check=False) == Matching(f"revision 2 of stack {project.name} failed, and was rolled back")
 
 
+@pytest.mark.endurance
+def test_a_first_deploy_waits_for_a_program_that_listens_late(project):
+    project.service("web", command=serving("late", pause_s=20), ports=["8121:80"], deploy=QUICK)
+    project.deploy()
+    assert get(node1.address, 8121) == "late"
+
+
 def test_a_rollback_goes_past_a_deploy_that_never_ended(project):
     project.service("web", command=serving("one"), deploy=QUICK)
     project.deploy()
