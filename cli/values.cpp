@@ -129,6 +129,7 @@ Result<std::string> parse_moment(std::string_view text, model::WallTime now) {
                                           "\" is neither a time such as 2006-01-02T15:04:05Z nor "
                                           "a duration such as 42m");
     }
+    if (*ago >= 0) return std::to_string(*ago) + "ns";
     time = model::WallTime{now.unix_ns - *ago};
   }
   return fmt::format("{}.{:09}", time->unix_ns / kSecondNs, time->unix_ns % kSecondNs);

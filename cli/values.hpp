@@ -41,7 +41,7 @@ std::string human_duration(model::Nanoseconds length);
 std::string format_time(model::WallTime time);
 
 // Parses a `--since` or `--until` value: RFC 3339, unix seconds, or a duration before now. Returns
-// the API's format: unix seconds with a fraction.
+// the API's format. A time in the past stays a duration, because the daemon's clock may differ from ours.
 Result<std::string> parse_moment(std::string_view text, model::WallTime now);
 
 // The first 12 characters of an id, without "sha256:".

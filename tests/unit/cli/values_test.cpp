@@ -76,7 +76,8 @@ TEST_CASE("times are printed as docker prints them") {
 
 TEST_CASE("a point in time is a timestamp, unix seconds or a duration before now") {
   const skep::model::WallTime noon{1'000 * kOneSecond};
-  CHECK(parse_moment("1m", noon).value() == "940.000000000");
+  CHECK(parse_moment("1m", noon).value() == "60000000000ns");
+  CHECK(parse_moment("-1m", noon).value() == "1060.000000000");
   CHECK(parse_moment("12.5", noon).value() == "12.5");
   CHECK(parse_moment("1970-01-01T00:00:02Z", noon).value() == "2.000000000");
   CHECK_FALSE(parse_moment("soon", noon));
