@@ -155,8 +155,9 @@ Result<Json> stack_objects(const Daemon& daemon, const std::string& stack, const
 
 std::string restore_advice(const std::string& stack, const std::string& backup) {
   return fmt::format(
-      "for the data from before, run `skep backup restore --stack {} --backup {} --replace`", stack,
-      backup);
+      "for the data from before, run `skep backup restore --stack {} --backup {} --replace`, which "
+      "discards all later writes",
+      stack, backup);
 }
 
 void add_stack_listings(const Command& group, const Daemon& daemon) {

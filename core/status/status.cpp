@@ -282,7 +282,7 @@ class Assessment {
                                   "the storage of volume " + name + " fails",
                                   error});
     });
-    return all == 0 ? "nothing to check (only cluster volumes, such as CSI's, are monitored)"
+    return all == 0 ? "no cluster volumes; `backups` and `survival` cover the local ones"
                     : share(well, all, "cluster volumes without errors");
   }
 

@@ -117,7 +117,8 @@ void add_init(const cli::Command& group, const Daemon& daemon) {
     SKEP_TRY(request_job(daemon, {Action::init, repository, options.schedule, options.keep}));
     SKEP_TRY_ASSIGN(const Settings settings, read_settings(daemon));
     say("The next backup starts at " + second_text(settings.next_run) +
-        " (schedule: " + settings.schedule + "). `skep backup volumes` shows what it saves.");
+        " (schedule: " + settings.schedule +
+        "). `skep backup run` makes one now, and `skep backup volumes` shows what it saves.");
     if (options.keep)
       say("Only " + settings.keep + " is kept. `skep backup prune --dry-run` shows what will go.");
     SKEP_TRY_ASSIGN(const std::vector<Coverage> volumes, read_coverage(daemon));

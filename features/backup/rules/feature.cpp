@@ -79,8 +79,10 @@ std::string assess_backups(const store::View& view, model::WallTime now,
     warn("runs", "the last backup failed", why);
   if (const std::string why = why_overdue(state, now); !why.empty())
     warn("runs", "a backup is overdue", why);
+  if (!state.succeeded_at && !state.running_on)
+    return "there is no full backup yet; `skep backup run` makes one now";
   return (state.succeeded_at ? "the last complete one is from " + second_text(state.succeeded_at)
-                             : "none of the whole cluster is complete yet") +
+                             : "there is no full backup yet") +
          (state.running_on ? "; one is running" : "") +
          (state.progress.empty() ? "" : " (" + state.progress + ")");
 }

@@ -113,7 +113,7 @@ std::pair<std::string, std::string> crash_words(const model::Task& task,
   const model::ErrorCauses causes = failure ? failure->causes : model::ErrorCauses();
   if (status.state == model::TaskState::complete) return {"exited", "exit code 0"};
   if (status.state == model::TaskState::rejected) return {"couldn't start", status.error()};
-  if (causes.lost) return {"was lost", status.error()};
+  if (causes.lost) return {"lost its container", status.error()};
   if (status.is_unhealthy()) return {"was stopped as unhealthy", status.error()};
   if (causes.out_of_memory) {
     const int64_t limit = spec && spec->task.limits ? spec->task.limits->memory_bytes : 0;

@@ -57,7 +57,8 @@ Message message_for(const model::Notifications& state, const model::Receiver& re
   message.level = worst.ended_at || worst.is_news ? "ok"
                   : worst.incident.is_critical    ? "critical"
                                                   : "warning";
-  message.title = (worst.ended_at ? "Resolved: " : "") + worst.incident.what +
+  const std::string& what = worst.incident.what;  // a title has room for one sentence
+  message.title = (worst.ended_at ? "Resolved: " : "") + what.substr(0, what.find(". ")) +
                   (news.size() > 1 ? fmt::format(" (and {} more)", news.size() - 1) : "");
   uint64_t untold = message.notices.front().number - receiver.delivered - 1;
   for (const model::Notice& notice : news) {

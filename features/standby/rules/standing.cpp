@@ -77,9 +77,10 @@ struct Assessment {
       report(State::behind,
              fmt::format("the standby copy of {} on {} is {} behind", row.set,
                          standing.copy->hostname, age_text(standing.age)),
-             why.empty() ? "there is no leader, or it is written faster than it can be copied; for "
-                           "that, use a faster link or a longer period"
-                         : why);
+             why.empty()
+                 ? "a node has just returned, there is no leader, or it is written faster "
+                   "than it can be copied; for the last, use a faster link or a longer period"
+                 : why);
       blame(standing.copy->node);
     } else if (why.empty()) {
       standing.state = set.is_checked() ? State::copying : State::checking;

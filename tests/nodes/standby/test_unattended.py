@@ -33,7 +33,6 @@ def test_the_guide_gives_a_site_that_outlives_its_databases_node(tmp_path):
         shell.follow(pages.read(GUIDE, "Turn on backups and an alert"), replace)
         shell.follow(pages.read(GUIDE, "Check it"))
         shell.follow(pages.read(GUIDE, "Try it"))
-        node1.skep("backup run")
 
         await_copy("shop_db")
         lost, _ = armed("shop_db")
