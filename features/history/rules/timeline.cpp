@@ -76,9 +76,8 @@ std::vector<Entry> tell(const store::Applied& applied, const store::View& view) 
 Entry tell_sudden_stop(const std::string& node, model::WallTime time, model::WallTime now) {
   return {.kind = "node",
           .level = Entry::Level::warning,
-          .text = fmt::format("{0} last wrote its history now. Some time later, skepd on {0} "
-                              "stopped without warning, as in a "
-                              "power cut. It was away for up to {1}.",
+          .text = fmt::format("Some time after this, skepd on {} stopped without warning, as in a "
+                              "power cut. It was away for up to {}.",
                               model::printable(node), span_text(now - time)),
           .name = node,
           .node = node,
