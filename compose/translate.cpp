@@ -204,7 +204,8 @@ Status translate_restart(ServiceDraft& service) {
     // Compose would never restart this service, and Swarm always. With on-failure, a program that
     // sets something up runs once, and a server still survives a crash or the loss of its node.
     if (model::starts_as_in_compose(service.labels.get<model::Labels>()) &&
-        !service.node["deploy.restart_policy"] && !service.task.contains("RestartPolicy"))
+        !is_unattended(service) && !service.node["deploy.restart_policy"] &&
+        !service.task.contains("RestartPolicy"))
       service.task["RestartPolicy"]["Condition"] = "on-failure";
     return {};
   }

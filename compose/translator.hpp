@@ -66,6 +66,8 @@ const Node& network_owner(const Translator& stack, const Node& service);
 // Decides whether the service was written for Compose on one machine or for Swarm, and records that in
 // the labels skep.written-for and skep.startup, unless the Compose file sets them. Never fails.
 Status decide_written_for(ServiceDraft& service);
+// Whether it is to outlive its node without a person. Then it also starts again after an exit with 0.
+bool is_unattended(const ServiceDraft& service);
 
 // Each of these translates one group of Compose keys into the deploy request, and marks the keys as
 // translated (Node::taken). Errors: invalid.

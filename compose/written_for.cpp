@@ -81,6 +81,10 @@ bool is_for_swarm(const ServiceDraft& service) {
 
 }  // namespace
 
+bool is_unattended(const ServiceDraft& service) {
+  return service.labels.contains("skep.standby.promote-after");
+}
+
 Status decide_written_for(ServiceDraft& service) {
   // Who writes this label means replicas that have a volume on each node, as in Swarm.
   if (service.labels.value(model::kWrittenForLabel, "") == "swarm" &&
@@ -103,14 +107,14 @@ Status decide_written_for(ServiceDraft& service) {
         " makes the file a swarm's; for Compose's rules, add the label skep.startup=compose");
     return {};
   }
+  if (is_unattended(service)) return {};
   service.detail(
       is_swarms_file
           ? "the file is a swarm's, as " + *stack.sign_of_swarm +
                 " shows, so a program that exits with 0 starts again; for Compose's rules, add the "
                 "label skep.startup=compose"
           : "the file is for one machine, so a slow start isn't cut short, and without a restart "
-            "key "
-            "a program is done when it exits with 0; for Swarm's rules, add the label "
+            "key a program is done when it exits with 0; for Swarm's rules, add the label "
             "skep.startup=swarm");
   return {};
 }

@@ -54,6 +54,7 @@ struct Reason {
 struct SlotStory {
   bool runs = false;
   const Task* waiting = nullptr;  // a task that is wanted, but isn't known to run
+  const Task* quit = nullptr;     // its last task, if that was a server and has ended with 0
   const Task* failed = nullptr;   // the last task of the present template that ended by itself
   std::optional<Reason> closed;   // why its running task refuses connections
   model::NodeId lost_node;        // a node that is down or shuts down, and has had one of them
@@ -69,6 +70,13 @@ bool may_complete(const model::ServiceSpec& spec) {
   const model::RestartPolicy policy = spec.task.restart.value_or(model::RestartPolicy());
   return model::is_job(spec.mode) || policy.condition != model::RestartCondition::any ||
          policy.delay >= kPeriodMin;
+}
+
+// A program that sets something up may listen for a moment. One that must never run again has the condition `none`.
+bool is_server_that_quit(const model::ServiceSpec& spec, const Task& task) {
+  return task.status.state == TaskState::complete && !task.status.listening_ports.empty() &&
+         changed_at(task) - task.meta.created_at >= kPeriodMin && !model::is_job(spec.mode) &&
+         spec.task.restart && spec.task.restart->condition == model::RestartCondition::on_failure;
 }
 
 SlotStory story_of(const store::View& view, const model::ServiceSpec& spec,
@@ -100,6 +108,7 @@ SlotStory story_of(const store::View& view, const model::ServiceSpec& spec,
       if (last && changed_at(*task) < changed_at(*last)) continue;
       last = task.get();
       story.failed = has_failed ? last : nullptr;
+      story.quit = is_server_that_quit(spec, *task) ? last : nullptr;
       story.has_completed = state == TaskState::complete;
     }
   }
@@ -211,6 +220,12 @@ std::optional<Reason> reason_of(const store::View& view, const model::Service& s
   // Report the last failure, unless it happened long before the waiting task was created.
   if (story.failed && (!task || task->meta.created_at - changed_at(*story.failed) < kStepTimeout))
     return failure_of(view, *story.failed);
+  if (story.quit && !task)
+    return Reason{
+        fmt::format("its program has served port {}, and then ended with exit code 0; give it "
+                    "`restart: always`, or `restart: \"no\"` if it is meant to end",
+                    story.quit->status.listening_ports.front()),
+        story.quit->id};
   if (story.has_completed && (!task || task->start_at > now)) return std::nullopt;
   if (!task) return Reason{"a task was stopped, and the restart policy allows no new one"};
   // A task that waits out a restart delay implies that its predecessor has ended. This test works

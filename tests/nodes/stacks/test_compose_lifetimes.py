@@ -97,6 +97,11 @@ def test_a_service_is_done_only_when_it_exits_with_0_by_itself(cluster):
     deploy(ONE_OFF.replace("echo first", "sh -c false"), fails="a_setup has failed")
 
 
+def test_a_server_that_ends_with_0_is_reported(cluster):
+    deploy(COMMON + "\nservices: {db: {<<: *common, command: sh -c 'httpd -p 5432; sleep 61'}}")
+    eventually(lambda: node1.skep("status", status=2), containing("a_db runs 0 of 1 task: its program has served port 5432"), within_s=120)
+
+
 def test_a_slow_start_gets_time_but_no_traffic(cluster, tmp_path):
     deploy(SLOW + "    labels: [skep.written-for=swarm]\n    restart: 'no'", fails="has failed: unhealthy container")
     deploy(SLOW, "--timeout", "8s", fails="a_web wasn't up in time")

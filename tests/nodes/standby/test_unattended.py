@@ -34,6 +34,10 @@ def test_the_guide_gives_a_site_that_outlives_its_databases_node(tmp_path):
         shell.follow(pages.read(GUIDE, "Check it"))
         shell.follow(pages.read(GUIDE, "Try it"))
 
+        first = node1.running("shop_db")[0]["ID"]
+        node1.skep("exec shop_db.1 sh -c", "kill 1", check=False)  # MariaDB then exits with 0
+        eventually(lambda: [task["ID"] != first for task in node1.running("shop_db")], [True])
+
         await_copy("shop_db")
         lost, _ = armed("shop_db")
         cut_power(lost)
