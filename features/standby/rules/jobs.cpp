@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/base/text.hpp"
 #include "core/data/where.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/store/volumes.hpp"
@@ -114,15 +115,16 @@ Result<NodeId> best_node(const store::View& view, const Set& set,
                        node->id);
   });
   std::ranges::sort(ranks);
-  std::optional<Error> first;
+  constexpr size_t kReasonsMax = 3;
+  std::vector<std::string> reasons;
   for (const auto& rank : ranks) {
     const Status passed = check(view.node(std::get<NodeId>(rank)));
     if (passed) return std::get<NodeId>(rank);
-    if (!first) first = passed.error();
+    if (reasons.size() < kReasonsMax) reasons.push_back(passed.error().message);
   }
-  if (!first) return fail(ErrorKind::conflict, "the cluster has no second node; add one");
+  if (reasons.empty()) return fail(ErrorKind::conflict, "the cluster has no second node; add one");
   return fail(ErrorKind::conflict,
-              (ranks.size() > 1 ? "no other node suits it; " : "") + first->message);
+              (ranks.size() > 1 ? "no other node suits it; " : "") + model::join(reasons, "; "));
 }
 
 // Whether a backup, a restore, a move or a conversion has one of the volumes to itself.
