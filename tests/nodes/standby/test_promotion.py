@@ -26,6 +26,7 @@ def db(marked_cluster):
     node1.skep("service create -d --name db --publish 8080:80 --stop-signal KILL --restart-delay 1s --mount source=data,target=/data "
                "--label skep.standby=5s --label skep.standby.promote-after=10s --label skep.standby.promotions-per-day=100",
                BUSYBOX, "httpd", "-f", "-h", "/data")
+    armed("db")
 
 
 @pytest.fixture(autouse=True)
