@@ -5,7 +5,8 @@ echo "machine=$(uname -m)"
 echo "boot=$(cat /proc/sys/kernel/random/boot_id)"
 echo "connection=$connection"
 ip -o -4 address show up scope global | awk '{ sub("/.*", "", $4); print "interface=" $2, $4 }'
-ss -Hlntu | awk '{ sub(".*:", "", $5); print "port=" toupper($1), $5 }'
+# skep-fence keeps its port for some seconds after its node has left a cluster, and serves the next one too.
+ss -Hlntup | awk '!/"skep-fence"/ { sub(".*:", "", $5); print "port=" toupper($1), $5 }'
 [ ! -e /var/lib/docker/swarm/state.json ] || echo swarm=yes
 if [ -d /sys/module/wireguard ] || modprobe -nq wireguard; then echo wireguard=yes; fi
 for bundle in ssl/certs/ca-certificates.crt pki/ca-trust/extracted/pem/tls-ca-bundle.pem ssl/ca-bundle.pem ssl/cert.pem; do
