@@ -345,10 +345,10 @@ class Judge::Reading {
                                   : "")};
     // A new task that listens nowhere may still be starting. In an update, its node has waited as long already.
     const model::WallTime since = judge_.terms_.since,
-                          patience = judge_.last_start_ + kStartTimeMin;
+                          listens_by = judge_.last_start_ + kStartTimeMin;
     const bool is_updated = service_.rollout && service_.rollout->started_at >= since;
-    if (judge_.deaf_ > 0 && !is_updated && judge_.last_start_ >= since && now_ < patience)
-      return {.text = counts + " running", .changes_at = patience};
+    if (judge_.deaf_ > 0 && !is_updated && judge_.last_start_ >= since && now_ < listens_by)
+      return {.text = counts + " running", .changes_at = listens_by};
     const model::WallTime end =
         std::max(judge_.last_start_, since) + spec_->update.value_or(model::UpdateConfig()).monitor;
     const bool is_watched =
