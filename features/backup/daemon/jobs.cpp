@@ -176,7 +176,7 @@ JobAnswer make_backup(Context& context, model::Backups begun, Exchange* client) 
 // Returns the stored state with the settings that the action `init` names.
 Result<model::Backups> with_settings(const Context& context, const JobRequest& request) {
   SKEP_TRY_ASSIGN(model::Backups next, stored_backups(context));
-  if (next.location.empty()) {
+  if (next.schedule.empty()) {
     next.schedule = "0 3 * * *";
     next.keep = "last=3,daily=7,weekly=4,monthly=6";
   }

@@ -145,7 +145,7 @@ class RestoreRun {
     }
     for (const std::string& name : plan_.services) tell(verb + "service " + name + ".");
     if (!request_.dry_run && !settings.is_on)
-      tell("The backup settings aren't restored. Unless this is a drill, run `skep backup init`.");
+      tell("This cluster makes no backups. Unless this is a drill, run `skep backup init`.");
     std::ranges::copy(plan_.left_out, std::back_inserter(report_.left_out));
     if (!report_.left_out.empty() && std::ranges::any_of(restored_, &model::names_a_bind))
       tell("Note: to keep the restored folders when you repeat this command, add --skip-existing.");

@@ -38,6 +38,11 @@ std::string summary_while_off(const std::vector<Holding>& all) {
          "; `skep backup init` turns them on";
 }
 
+// A whole restore brings the schedule, but no repository, because a drill must not write into the real one.
+bool awaits_repository(const model::Backups& state) {
+  return state.location.empty() && !state.schedule.empty();
+}
+
 // Empty if backups are off and there are no volumes.
 std::string assess_backups(const store::View& view, model::WallTime now,
                            std::vector<status::Problem>& problems) {
@@ -55,6 +60,9 @@ std::string assess_backups(const store::View& view, model::WallTime now,
   const std::vector<Holding> all = holdings(view);
   if (const std::vector<std::string> names = uncovered(view, all); !names.empty())
     warn("coverage", "no backup covers " + first_of(names), advice_on_uncovered(view));
+  if (awaits_repository(state))
+    warn("runs", "this restored cluster makes no backups",
+         "run `skep backup init REPOSITORY`, or `skep backup off` if this is a drill");
   if (state.location.empty()) return all.empty() && problems.empty() ? "" : summary_while_off(all);
   const KnownCopies copies(state);
   std::vector<std::string> lost, slow;

@@ -144,6 +144,10 @@ void Substitutes::remember(RestorePlan& plan) const {
   for (const auto& [old, node] : chosen_) {
     if (!restore_->view.node(old)) next.substitutes[old.str()] = node->id.str();
   }
+  if (restore_->wish.is_whole() && next.location.empty()) {  // see awaits_repository()
+    next.schedule = restore_->saved.cluster()->backups.schedule;
+    next.keep = restore_->saved.cluster()->backups.keep;
+  }
   if (next != cluster.backups) plan.features.push_back(request_for(next));
 }
 

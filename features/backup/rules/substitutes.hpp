@@ -25,7 +25,8 @@ class Substitutes {
   std::string hostname(model::NodeId old) const;
   // Says that `old` is gone, and how to name its substitute.
   std::string advice(model::NodeId old) const;
-  // Adds the write that remembers the substitutes for later restores from the same cluster.
+  // Adds the write that remembers the substitutes for later restores from the same cluster. The
+  // backups' state takes one write, so that of a whole restore also has their schedule.
   void remember(RestorePlan& plan) const;
 
  private:

@@ -33,7 +33,8 @@ def test_a_scheduled_backup_brings_a_lost_cluster_back_on_a_new_machine(new_clus
     old.exec("shop_web.1", "echo cat >/uploads/picture")
     assert old.skep("status", check=False) == Matching("backups +ok +off, so nothing saves shop_uploads; `skep backup init`")
     repository = f"{tmp_path}/repository --password-file -"
-    old.skep(f"backup init {repository} --schedule '{(time.gmtime().tm_min + 10) % 60} * * * *'", input="a password\n")
+    schedule = f"{(time.gmtime().tm_min + 10) % 60} * * * *"
+    old.skep(f"backup init {repository} --schedule '{schedule}' --keep yearly=9", input="a password\n")
     assert not old.get("/skep/v1/backups")["LastSuccess"]
     set_clock(old, 10 * 60 / DAY_S)
     old.skep("node update --label-add disk=ssd", old.name)  # an idle leader looks at its clock only once a minute
@@ -44,3 +45,8 @@ def test_a_scheduled_backup_brings_a_lost_cluster_back_on_a_new_machine(new_clus
     assert new.skep("service ls -q") == new.skep("volume ls -q") == new.skep("secret ls -q") == ""
     new.skep(f"backup restore --all {repository}", input="a password\n")
     eventually(lambda: new.exec("shop_web.1", "cat /uploads/picture /run/secrets/password"), "cat\nsesame")
+    assert new.skep("status", check=False) == Matching("backups +warning +this restored cluster makes no backups")
+    new.skep(f"backup init {repository}", input="a password\n")
+    settings = new.get("/skep/v1/backups")
+    assert (settings["Schedule"], settings["Keep"]) == (schedule, "yearly=9")
+    assert new.skep("status", check=False) == Matching("backups +ok +there is no full backup yet")
