@@ -313,8 +313,7 @@ class Addition {
     SKEP_TRY(machines_.front().expect([&] { return probe_tunnels(); }));
     say(fmt::format("The cluster is ready. Nodes: {}, managers: {}.", nodes.size(),
                     std::ranges::count_if(nodes, &Node::is_manager)));
-    if (nodes.size() >= 3 && has_few_managers(nodes))
-      say("With three managers it would survive the loss of one: see `skep node promote`.");
+    if (nodes.size() >= 3 && has_few_managers(nodes)) say(advice_on_few_managers(nodes));
     return {};
   }
 

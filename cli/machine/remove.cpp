@@ -39,7 +39,8 @@ Status check_volumes(const Daemon& manager, const Node& node, const Options& opt
   if (names.empty()) return {};
   return fail(ErrorKind::precondition, "it has local volumes or writable bind mounts (" +
                                            short_list(names) +
-                                           "): move volumes with `skep volume move`, or leave the "
+                                           "): move volumes with `skep volume move`, delete spare "
+                                           "ones with `skep volume rm`, or leave the "
                                            "data behind with --abandon-volumes");
 }
 
@@ -267,10 +268,7 @@ Status remove_machines(const Daemon& selected, const Options& options, const Str
     (*machines)[i].report("removed");
   }
   std::erase_if(all, [&](const Node& one) { return find_node(nodes, one.id) != nullptr; });
-  if (std::ranges::count_if(all, &Node::is_manager) == 2) {
-    say("Two managers remain. With three, the cluster would survive the loss of one: see "
-        "`skep node promote`.");
-  }
+  if (std::ranges::count_if(all, &Node::is_manager) == 2) say(advice_on_few_managers(all));
   const Context& context = removal.context;
   if (!ends_cluster || context.name == kDefaultContext || !context.made_by_skep) return {};
   return remove_context(context.name);

@@ -42,6 +42,18 @@ bool has_few_managers(const Nodes& nodes) {
   return count_members(nodes) < 3;
 }
 
+std::string advice_on_few_managers(const Nodes& nodes) {
+  int64_t lacking = 3 - count_members(nodes);
+  std::string workers;
+  for (const Node& node : nodes) {
+    if (!node.is_manager && node.is_ready && lacking-- > 0) workers += " " + node.name;
+  }
+  return "If a manager dies, no task is replaced and no standby copy takes over. For three "
+         "managers, " +
+         (lacking > 0 ? "add a machine with `skep machine add`."
+                      : "run `skep node promote" + workers + "`.");
+}
+
 Status keeps_quorum(const Nodes& nodes, const std::string& id) {
   const int64_t others = std::ranges::count_if(
       nodes, [&](const Node& node) { return node.is_reachable && node.id != id; });

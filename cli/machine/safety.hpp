@@ -15,6 +15,8 @@ Nodes in_safe_order(Nodes nodes);
 
 // Whether the cluster has fewer than three managers, so that it can spare none.
 bool has_few_managers(const Nodes& nodes);
+// Says what that costs, and how to get three. Requires: has_few_managers().
+std::string advice_on_few_managers(const Nodes& nodes);
 // Checks that a majority of the managers would still be reachable if the node `id` went down.
 // Errors: precondition if not.
 Status keeps_quorum(const Nodes& nodes, const std::string& id);

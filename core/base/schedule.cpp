@@ -108,8 +108,8 @@ void each_time_of_day(const Schedule& schedule, const TimeZone& zone, chrono::da
 Result<TimeZone> only_utc(const std::string& name) {
   if (name == "UTC") return TimeZone([](WallTime) { return chrono::seconds(0); });
   return fail(ErrorKind::invalid, "the time zone '" + printable(name) +
-                                      "' is unknown; expected a name such as Europe/Berlin, from "
-                                      "the package tzdata on the managers");
+                                      "' is unknown; check its spelling (AREA/CITY), and that the "
+                                      "managers have the package tzdata");
 }
 
 bool is_time_zone_name(std::string_view name) {

@@ -107,7 +107,8 @@ void add_notify_commands(Command root, const Daemon& daemon) {
   add_add(group, daemon);
   add_list(group, daemon);
   group
-      .command("delay", "Set how long a problem must last before it is told (default 1m)",
+      .command("delay",
+               "Set how long a problem must last before it is told (default 1m; `ls` shows it)",
                "DURATION")
       .run([&](const Strings& words) { return set_delay(daemon, words[0]); });
   group.command("test", "Send a test message, by default to all receivers", "[NAME...]")

@@ -69,7 +69,7 @@ std::string assess(const store::View& view, model::WallTime now, std::vector<sta
     return "any one node may die" + (assumed.empty() ? "" : ", if all have " + listed(assumed));
   if (!assumed.empty())
     lines.push_back("more would stay down unless all nodes have " + listed(assumed));
-  return model::join(lines, "\n");
+  return "for now, but " + model::join(lines, "\n");  // it stands beside the level "ok"
 }
 
 }  // namespace

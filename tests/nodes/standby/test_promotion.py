@@ -62,7 +62,7 @@ def answers_throughout(ask, word, seconds):
 def test_a_replica_that_is_cut_off_falls_silent_before_its_copy_takes_over():
     first, second = armed("db")
     assert node1.skep("standby ls") == Matching(r"ok +armed$")
-    assert node1.skep("status") == Matching("^survival +ok +if the node that visitors come to dies, they lose db: [^\n]*\\Z")
+    assert node1.skep("status") == Matching("^survival +ok +for now, but if the node that visitors come to dies, they lose db: [^\n]*\\Z")
     write("copied")
     await_copy("db")
     ask_old = asker(first)

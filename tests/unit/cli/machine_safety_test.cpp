@@ -59,6 +59,12 @@ TEST_CASE("a node is spared only if a majority of the managers is reachable with
     CHECK_FALSE(keeps_quorum(nodes_of(kinds), "0"));
 }
 
+TEST_CASE("the advice on few managers names the workers that would make three") {
+  CHECK(advice_on_few_managers(nodes_of("lwww")).ends_with("run `skep node promote w w`."));
+  CHECK(advice_on_few_managers(nodes_of("lfw")).ends_with("run `skep node promote w`."));
+  CHECK(advice_on_few_managers(nodes_of("lf")).ends_with("with `skep machine add`."));
+}
+
 TEST_CASE("a cluster is healthy once its tasks are back, and old problems count unless ignored") {
   using enum OldProblems;
   CHECK(is_healthy(health_with(3), health_with(3), count));
