@@ -63,7 +63,7 @@ Result<int> net_check(bool with_flows, const Daemon& daemon) {
         "If both nodes are up, open that port in both directions. If it is open, see `skep node "
         "ls`.\n"
         "A node behind NAT must advertise its public address, or needs `swarm update "
-        "--encrypt-networks`.");
+        "--encrypt-networks` and UDP 2377 forwarded to it.");
   }
   if (narrow > 0) {
     std::puts(

@@ -1,8 +1,8 @@
 """Captures the underlay of an encrypted cluster while its nodes lose power, keys, devices and rules.
 
-Node 3 is behind many-to-one NAT. `web` has one replica on each node. Its network `secret` is encrypted by its own
-option too, so its marker must stay hidden also while the cluster's setting is off. Markers flow from every node during
-every fault.
+Node 3 is behind many-to-one NAT, which forwards only the witnesses' port. `web` has one replica on each node. Its
+network `secret` is encrypted by its own option too, so its marker must stay hidden also while the cluster's setting is
+off. Markers flow from every node during every fault.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -14,7 +14,7 @@ import pytest
 
 from encrypted import (IN_KERNEL, PORT, WIREGUARD, Capture, Chatter, driver_file, in_wireguard_namespace, listener, offer_wireguard,
                        private_key, received_until, send, wait_for_repair, wrong_overlay)
-from harness import TREE, Node, containing, eventually, needs, node1, node2, node3, playground, run
+from harness import FROM_OUTSIDE, TREE, Node, containing, eventually, needs, node1, node2, node3, playground, run
 from traffic import Load, converged, differs, kernel_objects, namespace_of, replicas, wait_for_nodes, wrong_port
 
 pytestmark = [pytest.mark.cluster(3, "--no-cluster"), pytest.mark.endurance, needs(*WIREGUARD)]
@@ -27,6 +27,8 @@ WIREGUARD_GO_SOCKET = "/run/wireguard/skepwg.sock"
 @pytest.fixture(scope="module", autouse=True)
 def web(marked_cluster):
     run(NAT, "many-to-one", 3)
+    run(*FROM_OUTSIDE, "nft", "table ip witness { chain arriving { type nat hook prerouting priority dstnat; "
+        f"ip daddr 198.51.100.100 udp dport 2377 dnat to {node3.address}; }}; }}")
     offer_wireguard(*NODES)
     # A slow restart must not make a node count as down.
     node1.skep(f"swarm init --encrypt-networks --dispatcher-heartbeat 20s --advertise-addr {node1.address}")

@@ -184,7 +184,7 @@ def test_old_processes_are_bounded_and_one_with_an_open_post_goes_last(sites, us
 
     def begin_upload():
         link = sites.connect("shop.test").sock
-        link.sendall(b"PUT / HTTP/1.1\r\nHost: shop.test\r\nContent-Length: 9\r\n\r\n")
+        link.sendall(b"PUT / HTTP/1.1\r\nHost: shop.test\r\nContent-Length: 99999\r\n\r\n")  # the proxy waits for a small body
         assert b" 200 " in link.recv(999)
         return link
 
