@@ -295,7 +295,7 @@ def test_a_program_on_port_80_of_a_node_is_reported(sites):
 def test_files_that_a_newer_haproxys_worker_rejects_late_dont_count_as_loaded(sites):
     """From 3.1 on, HAProxy starts the worker first, which then reads the files."""
     node1.skep("image push -i", NEWER_PROXY, "haproxy:newer")
-    node1.skep("https setup --image haproxy:newer")
+    node1.skep("https setup --image haproxy:newer --entry-nodes node.role==manager")
     eventually(lambda: [task["Spec"]["ContainerSpec"]["Image"] for task in node1.running(PROXY)], [Matching("haproxy:newer")])
     pid = node1.running(PROXY)[0]["Status"]["ContainerStatus"]["PID"]
     serial, folder = sites.serial("www.shop.test"), f"/proc/{pid}/root" + "/run/secrets"
