@@ -29,7 +29,8 @@ def test_the_guide_gives_a_site_that_outlives_its_databases_node(tmp_path):
                    "s3:s3.example.com/backups": f"{bucket.url} --password-file password"}  # nobody is there to type it
         shell.follow(pages.read(GUIDE, "Keep a copy of the data"))
         shell.follow(pages.read(GUIDE, "Give visitors an address that moves"), replace)
-        eventually(lambda: curl("-f", "-d", OWNER, f"{ADDRESS}/wp-admin/install.php?step=2"), containing("has been installed"))
+        eventually(lambda: curl("-f", f"{ADDRESS}/wp-admin/install.php"), containing("Installation"))
+        assert "has been installed" in curl("-f", "--max-time", 50, "-d", OWNER, f"{ADDRESS}/wp-admin/install.php?step=2")
         shell.follow(pages.read(GUIDE, "Turn on backups and an alert"), replace)
         shell.follow(pages.read(GUIDE, "Check it"))
         shell.follow(pages.read(GUIDE, "Try it"))
