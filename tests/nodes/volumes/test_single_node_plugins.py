@@ -37,9 +37,9 @@ def runs_on(name, *nodes):
     eventually(lambda: [one.node for one in replicas(name)], [node.number for node in nodes])
 
 
-def start_on_node2(name, grace):
+def start_on_node2(name, grace, options=""):
     node1.docker(f"service create -dq --no-resolve-image --name {name} --stop-signal KILL --label skep.node-loss-grace={grace} "
-                 f"--mount volume-driver={name},source={name},target=/data {BUSYBOX} sleep 900")
+                 f"--mount volume-driver={name},source={name},target=/data {options} {BUSYBOX} sleep 900")
     runs_on(name, node2)
 
 
@@ -129,7 +129,7 @@ def test_removing_a_volume_deletes_its_disk():
 
 @after(test_a_refused_unmount_keeps_the_volume_on_its_node)
 def test_a_mount_from_before_the_setting_is_waited_for():
-    start_on_node2("late", "10s")
+    start_on_node2("late", "10s", "--label skep.volume-overlap=allow")  # or it would wait as the only writer of a share
     for node in all_nodes():
         declare(node, "late", "true")
         node.restart()
