@@ -298,11 +298,11 @@ def test_files_that_a_newer_haproxys_worker_rejects_late_dont_count_as_loaded(si
     node1.skep("https setup --image haproxy:newer --entry-nodes node.role==manager")
     eventually(lambda: [task["Spec"]["ContainerSpec"]["Image"] for task in node1.running(PROXY)], [Matching("haproxy:newer")])
     pid = node1.running(PROXY)[0]["Status"]["ContainerStatus"]["PID"]
-    serial, folder = sites.serial("www.shop.test"), f"/proc/{pid}/root" + "/run/secrets"
+    serial, folder = sites.serial("shop.test"), f"/proc/{pid}/root" + "/run/secrets"
     node1.shell(f"""cp -aL {folder} {node1.folder}/files; mount -N {pid} -t tmpfs copy /run/secrets; cp -a {node1.folder}/files/. {folder}
                     echo 'while os.clock() < 1 do end; error("late")' >{folder}/proxy.lua""")
-    node1.skep("https renew www.shop.test")
+    node1.skep("https renew shop.test")
     eventually(lambda: node1.skep("https ls", check=False), Matching("HAProxy rejects them"))
     node1.run("umount -N", pid, "/run/secrets")
-    eventually(lambda: sites.serial("www.shop.test") != serial)
+    eventually(lambda: sites.serial("shop.test") != serial)
     eventually(lambda: "rejects" not in node1.skep("https ls"))
